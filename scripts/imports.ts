@@ -10,10 +10,14 @@ import { dirname, join, relative, sep } from 'node:path'
 const ALLOWED: Readonly<Record<string, string>> = {
   cli: 'main.ts client observability rdb model lib npm:commander npm:cli-progress',
   'main.ts': 'server observability config lib',
-  console: 'protocols observability placement model lib npm:preact npm:uplot',
-  server: 'node protocols observability cache persistence membership discovery store transport access config model lib',
+  console: 'requests observability placement model lib npm:preact npm:uplot',
+  server:
+    'node protocols commands connections requests observability cache persistence membership discovery store transport access config model lib',
   node: 'cache replication membership discovery store placement transport model lib',
-  protocols: 'observability cache collections access scripting rdb model lib npm:@grpc npm:negotiator',
+  protocols: 'commands connections requests observability cache access scripting model lib npm:@grpc npm:negotiator',
+  commands: 'connections requests observability cache collections access scripting rdb model lib',
+  connections: 'requests observability cache access model lib',
+  requests: 'cache collections access model lib',
   observability: 'cache model lib npm:pino npm:prom-client npm:@opentelemetry',
   cache: 'store collections placement model lib',
   replication: 'collections placement model lib',

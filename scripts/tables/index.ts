@@ -4,10 +4,10 @@ import { type AnyOptionRow, envOf, flagOf, OPTION_NAMES, OPTION_TABLE } from '..
 import { defaultText } from '../../src/config/options.ts'
 import { REDIS_SETTINGS } from '../../src/config/redis-settings.ts'
 import { describe } from '../../src/config/value-type.ts'
+import { EACH_COMMAND } from '../../src/connections/client-login.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { ERRORS, type ErrorCode, type ErrorRow, publicCode } from '../../src/model/errors.ts'
 import { Metrics } from '../../src/observability/index.ts'
-import { EACH_COMMAND } from '../../src/protocols/connections/client-login.ts'
 import { routeTable } from '../../src/protocols/http/index.ts'
 import { COMMANDS } from '../../src/protocols/resp/index.ts'
 import {

@@ -7,7 +7,7 @@
  *   no room, the operation fails with `NoRoomError`, waits, and is executed again.
  * - The size of a transaction's or a script's results is unknown. It waits before it begins.
  *
- * `protocols/connections/room-queue.ts` decides which request gets its memory next.
+ * `connections/room-queue.ts` decides which request gets its memory next.
  */
 import type { Clock } from '../lib/clock.ts'
 import { CacheError, ERRORS } from '../model/errors.ts'

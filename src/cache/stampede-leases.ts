@@ -8,8 +8,8 @@
  * expires, or until its key is written, deleted or invalidated.
  *
  * This file has the limits, the operations and the storage of leases. `OperationRunner` executes
- * `Op.Lease` with them. `protocols/requests/lease-reads.ts` lets the other clients wait. The syntax
- * is in `protocols/commands/table/keys/lease.ts` and `protocols/http/request/lease.ts`.
+ * `Op.Lease` with them. `requests/lease-reads.ts` lets the other clients wait. The syntax
+ * is in `commands/table/keys/lease.ts` and `protocols/http/request/lease.ts`.
  */
 import { Entry, NEVER } from '../model/entry.ts'
 import type { HybridClock } from '../model/hybrid-clock.ts'

@@ -5,7 +5,7 @@
 import type { JSX } from 'preact'
 import { useRef, useState } from 'preact/hooks'
 import { whole } from '../lib/format.ts'
-import type { KeyList } from '../protocols/requests/key-facts.ts'
+import type { KeyList } from '../requests/key-facts.ts'
 import { type ApiError, getJson, request } from './api.ts'
 
 const PART = '1000'

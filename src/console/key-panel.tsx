@@ -5,7 +5,7 @@
 import type { JSX } from 'preact'
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 import { bytes, clock, span, whole } from '../lib/format.ts'
-import type { Absence, KeyExplanation } from '../protocols/requests/key-facts.ts'
+import type { Absence, KeyExplanation } from '../requests/key-facts.ts'
 import { type ApiError, getJson, keyPath, request } from './api.ts'
 import { indented } from './json-text.ts'
 import { Icon, type IconName, MemberName, type MemberNumbers } from './parts.tsx'

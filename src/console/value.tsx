@@ -5,7 +5,7 @@
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { bytes, whole } from '../lib/format.ts'
-import type { ShownType } from '../protocols/requests/key-facts.ts'
+import type { ShownType } from '../requests/key-facts.ts'
 import { keyPath } from './api.ts'
 import { firstItems, type SourceTree, sourceTree } from './json-text.ts'
 

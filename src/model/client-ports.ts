@@ -5,7 +5,7 @@
 export interface ProtocolPorts {
   readonly http: number
   readonly resp: number
-  /** The RESP port for Redis Cluster clients: see protocols/commands/execute/redirects.ts. */
+  /** The RESP port for Redis Cluster clients: see commands/execute/redirects.ts. */
   readonly cluster: number
   readonly text: number
   readonly grpc: number

@@ -3,12 +3,12 @@
  * the options. A renewed certificate is used for new connections.
  */
 import type { Options } from '../config/index.ts'
+import { ClientTls } from '../connections/client-tls.ts'
 import { type Certificate, parseCertificate } from '../lib/certificate.ts'
 import type { Clock } from '../lib/clock.ts'
 import { watchFiles } from '../lib/file-watcher.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { ProtocolPorts } from '../model/client-ports.ts'
-import { ClientTls } from '../protocols/connections/client-tls.ts'
 
 /**
  * Each TLS port accepts this many connections in addition to `maxClients`. The extra connections

@@ -1,7 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { crc64 } from '../../src/rdb/crc64.ts'
-import { Speaker } from '../protocols/commands/table/speaker.ts'
+import { Speaker } from '../commands/table/speaker.ts'
 import { type Argument, elementsOf } from '../support/raw-resp.ts'
 import { RedisTwin } from '../support/redis-twin.ts'
 import { missing, skipIf } from '../support/skip.ts'

@@ -1,7 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
-import { Speaker } from '../protocols/commands/table/speaker.ts'
+import { Speaker } from '../commands/table/speaker.ts'
 import { RedisTwin } from '../support/redis-twin.ts'
 import { missing, skipIf } from '../support/skip.ts'
 

@@ -2,8 +2,8 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { CommandRow } from '../../src/protocols/commands/table/command.ts'
-import { COMMANDS } from '../../src/protocols/commands/table/command-list.ts'
+import type { CommandRow } from '../../src/commands/table/command.ts'
+import { COMMANDS } from '../../src/commands/table/command-list.ts'
 import { SimulatedResp } from '../support/simulated-resp.ts'
 
 const test = suite('simulation: the empty key')

@@ -7,7 +7,7 @@ import { Condition, ExpiryMode, type Operation } from '../../src/cache/operation
 import { SILENT } from '../../src/lib/logger.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import type { Version } from '../../src/model/version.ts'
-import { LeaseReads, type LeaseResult } from '../../src/protocols/requests/lease-reads.ts'
+import { LeaseReads, type LeaseResult } from '../../src/requests/lease-reads.ts'
 import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
 import { deleteOf, setOf } from '../support/operations.ts'
 

@@ -1,4 +1,4 @@
-import { FaultBarrier } from '../../src/protocols/requests/fault-barrier.ts'
+import { FaultBarrier } from '../../src/requests/fault-barrier.ts'
 
 /** For tests in which no request may throw. */
 export const THROWING = new FaultBarrier((error) => {

@@ -1,8 +1,8 @@
 /** Client memory for tests of servers. Default: 64 MiB for each connection and in total. */
 
+import { ClientMemory, type ClientMemoryLimits } from '../../src/connections/client-memory.ts'
 import { type Clock, SystemClock } from '../../src/lib/clock.ts'
 import { SILENT } from '../../src/lib/logger.ts'
-import { ClientMemory, type ClientMemoryLimits } from '../../src/protocols/connections/client-memory.ts'
 
 const MIB = 1024 * 1024
 

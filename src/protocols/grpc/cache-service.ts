@@ -10,10 +10,10 @@ import { promised, run } from '../../cache/promises.ts'
 import { MAX_LEASE_MS, MAX_REFRESH_MS, releaseOf } from '../../cache/stampede-leases.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import { tagList } from '../../model/tags.ts'
-import type { KeyWatches } from '../requests/key-watches.ts'
-import type { LeaseReads, LeaseResult } from '../requests/lease-reads.ts'
-import { deleteInParallel, executeInParallel } from '../requests/parallel-operations.ts'
-import { KEY_NOT_FOUND, type UserCache } from '../requests/user-cache.ts'
+import type { KeyWatches } from '../../requests/key-watches.ts'
+import type { LeaseReads, LeaseResult } from '../../requests/lease-reads.ts'
+import { deleteInParallel, executeInParallel } from '../../requests/parallel-operations.ts'
+import { KEY_NOT_FOUND, type UserCache } from '../../requests/user-cache.ts'
 import {
   type DeleteLeaseRequest,
   type DeleteLeaseResponse,

@@ -6,11 +6,11 @@
  */
 import type { Metadata } from '@grpc/grpc-js'
 import type { ResponseRoom } from '../../cache/response-room.ts'
+import type { Grant, LoginDone, Permission } from '../../connections/client-login.ts'
 import { CacheError } from '../../model/errors.ts'
 import type { Timing } from '../../model/timing.ts'
-import type { Grant, LoginDone, Permission } from '../connections/client-login.ts'
-import type { FaultBarrier } from '../requests/fault-barrier.ts'
-import type { UserCache } from '../requests/user-cache.ts'
+import type { FaultBarrier } from '../../requests/fault-barrier.ts'
+import type { UserCache } from '../../requests/user-cache.ts'
 import type { Connections } from './connection.ts'
 import type { Methods } from './method.ts'
 

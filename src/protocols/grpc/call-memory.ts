@@ -10,8 +10,8 @@
 import assert from 'node:assert/strict'
 import type { ServerHttp2Stream } from 'node:http2'
 import { type ServerInterceptingCallInterface, status } from '@grpc/grpc-js'
+import type { Room } from '../../connections/room-queue.ts'
 import { garbage } from '../../lib/garbage.ts'
-import type { Room } from '../connections/room-queue.ts'
 import type { Reservation } from './budget.ts'
 import type { Connection } from './connection.ts'
 

@@ -9,13 +9,13 @@
  * next page.
  */
 import type { Socket } from 'node:net'
+import { ClientLogin, type ClientLoginParts } from '../../connections/client-login.ts'
+import type { ClientAccount, ClientMemory, MemoryClient } from '../../connections/client-memory.ts'
+import type { Room } from '../../connections/room-queue.ts'
+import { sentBytes } from '../../connections/shared-read-buffer.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
-import { ClientLogin, type ClientLoginParts } from '../connections/client-login.ts'
-import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
-import type { Room } from '../connections/room-queue.ts'
-import { sentBytes } from '../connections/shared-read-buffer.ts'
-import { FaultBarrier } from '../requests/fault-barrier.ts'
+import { FaultBarrier } from '../../requests/fault-barrier.ts'
 import { Budget } from './budget.ts'
 
 type ConnectionParts = ClientLoginParts & { readonly logger: Logger }

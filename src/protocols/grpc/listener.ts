@@ -5,11 +5,11 @@
  */
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
+import { type ClientTls, protectedBy } from '../../connections/client-tls.ts'
+import { RefusedConnections } from '../../connections/refused-connections.ts'
+import { STOP_LINGER_MS } from '../../connections/request-timeout.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
-import { type ClientTls, protectedBy } from '../connections/client-tls.ts'
-import { RefusedConnections } from '../connections/refused-connections.ts'
-import { STOP_LINGER_MS } from '../connections/request-timeout.ts'
 
 export interface ListenerOptions {
   readonly clock: Clock

@@ -6,7 +6,7 @@ import { AckMode, Condition, MAX_STALE_MS, type Operation, type Outcome } from '
 import { type Entry, ValueKind } from '../../model/entry.ts'
 import { CacheError } from '../../model/errors.ts'
 import { MAX_WRITER_BYTES, type Version } from '../../model/version.ts'
-import { isJson } from '../requests/json-scanner.ts'
+import { isJson } from '../../requests/json-scanner.ts'
 
 /**
  * A protobuf enum as proto-loader decodes it: the name of the value, or its number if the proto

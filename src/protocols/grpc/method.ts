@@ -11,14 +11,14 @@ import type {
   UntypedServiceImplementation,
 } from '@grpc/grpc-js'
 import type { Requester } from '../../cache/operation.ts'
+import type { Permission } from '../../connections/client-login.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import { Timing } from '../../model/timing.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
-import type { Permission } from '../connections/client-login.ts'
-import { FaultBarrier, rethrowIfFatal } from '../requests/fault-barrier.ts'
-import type { UserCache } from '../requests/user-cache.ts'
+import { FaultBarrier, rethrowIfFatal } from '../../requests/fault-barrier.ts'
+import type { UserCache } from '../../requests/user-cache.ts'
 import { statusOf } from './status.ts'
 
 /**

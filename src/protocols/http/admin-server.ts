@@ -6,10 +6,11 @@
  * not help a member that waits for other members. `/readyz` and `/startupz` return the state of the
  * member, 503 with a reason if it is not ready. `/metrics` has the Prometheus text format.
  */
+
+import type { ClientMemory } from '../../connections/client-memory.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { Metrics } from '../../observability/index.ts'
-import type { ClientMemory } from '../connections/client-memory.ts'
 import type { HttpConnection } from './connection.ts'
 import { HttpListener } from './listener.ts'
 import { TEXT_TYPE } from './request/media-type.ts'

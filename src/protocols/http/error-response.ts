@@ -4,7 +4,7 @@
  */
 
 import { CacheError, publicCode } from '../../model/errors.ts'
-import { KEY_NOT_FOUND } from '../requests/user-cache.ts'
+import { KEY_NOT_FOUND } from '../../requests/user-cache.ts'
 import { JSON_TYPE } from './request/media-type.ts'
 import { statusLine } from './wire/response-head.ts'
 

@@ -9,22 +9,22 @@
  */
 import type { User } from '../../access/index.ts'
 import { type Op, Operation, type Requester } from '../../cache/operation.ts'
-import { NO_BYTES } from '../../lib/bytes.ts'
-import type { Logger } from '../../lib/logger.ts'
-import type { Entry } from '../../model/entry.ts'
-import { CacheError, type Done, publicCode } from '../../model/errors.ts'
-import { Timing } from '../../model/timing.ts'
-import type { FinishedRequest, RequestLog } from '../../observability/request-log.ts'
 import {
   ClientLogin,
   type ClientLoginParts,
   EACH_COMMAND,
   type Grant,
   type LoginDone,
-} from '../connections/client-login.ts'
-import type { Room } from '../connections/room-queue.ts'
-import { FaultBarrier, rethrowIfFatal } from '../requests/fault-barrier.ts'
-import type { UserCache } from '../requests/user-cache.ts'
+} from '../../connections/client-login.ts'
+import type { Room } from '../../connections/room-queue.ts'
+import { NO_BYTES } from '../../lib/bytes.ts'
+import type { Logger } from '../../lib/logger.ts'
+import type { Entry } from '../../model/entry.ts'
+import { CacheError, type Done, publicCode } from '../../model/errors.ts'
+import { Timing } from '../../model/timing.ts'
+import type { FinishedRequest, RequestLog } from '../../observability/request-log.ts'
+import { FaultBarrier, rethrowIfFatal } from '../../requests/fault-barrier.ts'
+import type { UserCache } from '../../requests/user-cache.ts'
 import type { HttpConnection } from './connection.ts'
 import { commandErrorBody, errorBody, toCacheError } from './error-response.ts'
 import type { HttpCounters, HttpRoute } from './http-stats.ts'

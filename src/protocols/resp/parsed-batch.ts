@@ -8,12 +8,12 @@
  */
 import type { User } from '../../access/index.ts'
 import { AckMode, IS_OPERATION, type Operation, OperationBatch } from '../../cache/operation.ts'
+import { Arguments } from '../../commands/arguments.ts'
+import type { CommandBatch } from '../../commands/execute/command-batch.ts'
+import { ReplyError } from '../../commands/reply-error.ts'
+import type { CommandTable, ResolvedCommand } from '../../commands/table/command-table.ts'
+import { denialOf } from '../../commands/table/permissions.ts'
 import { BATCH_CAPACITY, NO_VALUE } from '../../model/request-batch.ts'
-import { Arguments } from '../commands/arguments.ts'
-import type { CommandBatch } from '../commands/execute/command-batch.ts'
-import { ReplyError } from '../commands/reply-error.ts'
-import type { CommandTable, ResolvedCommand } from '../commands/table/command-table.ts'
-import { denialOf } from '../commands/table/permissions.ts'
 import { argument, type BatchLimits, type OperationParser } from './wire/batch-parser.ts'
 import type { Parser } from './wire/parser.ts'
 

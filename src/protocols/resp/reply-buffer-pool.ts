@@ -10,9 +10,10 @@
  * expensive, because their bytes count toward the garbage collector's threshold and would trigger a
  * full collection every few hundred allocations.
  */
+
+import { NOWHERE } from '../../commands/execute/buffered-reply.ts'
+import { type Protocol, type ReplySink, ReplyWriter } from '../../commands/reply-writer.ts'
 import { type Clock, coalesced } from '../../lib/clock.ts'
-import { NOWHERE } from '../commands/execute/buffered-reply.ts'
-import { type Protocol, type ReplySink, ReplyWriter } from '../commands/reply-writer.ts'
 
 export const SLAB_BYTES = 64 * 1024
 /**

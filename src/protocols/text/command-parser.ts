@@ -6,7 +6,7 @@
  * precede the name and the key. Exactly one separates key and value; the value is the rest of the
  * line, including its spaces. Names are not case-sensitive.
  */
-import type { Permission } from '../connections/client-login.ts'
+import type { Permission } from '../../connections/client-login.ts'
 import { unescapeInPlace } from './escape.ts'
 
 interface CommandRow {

@@ -4,8 +4,8 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { PubSub, type Receiver } from '../../../src/commands/session/pubsub.ts'
 import type { Clock } from '../../../src/lib/clock.ts'
-import { PubSub, type Receiver } from '../../../src/protocols/commands/session/pubsub.ts'
 
 const test = suite('resp: pub/sub in turns')
 

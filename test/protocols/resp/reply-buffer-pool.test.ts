@@ -1,7 +1,7 @@
 /** The pool of reply slabs. Replies leave at the end of the turn, or when all slabs are in use. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { ReplySink, ReplyWriter } from '../../../src/protocols/commands/reply-writer.ts'
+import type { ReplySink, ReplyWriter } from '../../../src/commands/reply-writer.ts'
 import { type BufferUser, ReplyBufferPool } from '../../../src/protocols/resp/reply-buffer-pool.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 

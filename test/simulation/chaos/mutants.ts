@@ -353,7 +353,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'a client keeps an old value permanently if the report of its change overtakes the reply that has it',
     rewrites: [
       {
-        file: 'protocols/commands/session/tracked-client.ts',
+        file: 'commands/session/tracked-client.ts',
         find: 'if (read.changed.size > 0)',
         replace: 'if (false)',
       },
@@ -414,7 +414,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'clients that watch keys keep their copies after an invalidation by prefix',
     rewrites: [
       {
-        file: 'protocols/requests/key-watches.ts',
+        file: 'requests/key-watches.ts',
         find: "this.#add({ cause: 'invalidate', key: prefix })",
         replace: 'return',
       },

@@ -9,10 +9,10 @@
  * argument fails only its command, because clients combine unrelated commands into one pipeline.
  */
 import { isUtf8 } from 'node:buffer'
+import { Arguments, argumentTooLong, MAX_ARGUMENTS } from '../../../commands/arguments.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { CacheError } from '../../../model/errors.ts'
-import { Arguments, argumentTooLong, MAX_ARGUMENTS } from '../../commands/arguments.ts'
-import { CLOSE_BRACKET, COMMA, JsonScanner, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../requests/json-scanner.ts'
+import { CLOSE_BRACKET, COMMA, JsonScanner, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../../requests/json-scanner.ts'
 
 const FIRST_OF_NULL = 0x6e
 const NO_INPUT = new JsonScanner(NO_BYTES)

@@ -7,9 +7,9 @@
  * RESP socket.
  */
 import { SMALL_RESULT_BYTES } from '../../../cache/response-room.ts'
+import { type ErrorCounter, type ReplySink, ReplyWriter } from '../../../commands/reply-writer.ts'
+import type { Session } from '../../../commands/session/session.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'
-import { type ErrorCounter, type ReplySink, ReplyWriter } from '../../commands/reply-writer.ts'
-import type { Session } from '../../commands/session/session.ts'
 import type { Exchange, ResponseStream } from '../exchange.ts'
 import { JSON_TYPE } from '../request/media-type.ts'
 import { failureStatusOf } from './failure-status.ts'

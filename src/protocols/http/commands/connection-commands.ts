@@ -2,9 +2,9 @@
  * Connection commands: the commands that HTTP refuses, because they change the state of a
  * connection or keep it waiting. A proxy sends the requests of many clients over one connection.
  */
-import type { Arguments } from '../../commands/arguments.ts'
-import { ReplyError } from '../../commands/reply-error.ts'
-import type { ResolvedCommand } from '../../commands/table/command-table.ts'
+import type { Arguments } from '../../../commands/arguments.ts'
+import { ReplyError } from '../../../commands/reply-error.ts'
+import type { ResolvedCommand } from '../../../commands/table/command-table.ts'
 
 const USE_RESP = 'use the Redis protocol'
 

@@ -8,7 +8,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import type { ByteWriter } from '../../../lib/bytes.ts'
-import { CLOSE_BRACE, CLOSE_BRACKET, COMMA, OPEN_BRACKET, QUOTE } from '../../requests/json-scanner.ts'
+import { CLOSE_BRACE, CLOSE_BRACKET, COMMA, OPEN_BRACKET, QUOTE } from '../../../requests/json-scanner.ts'
 import { appendBytes, appendEscaped, BASE64_CLOSE, BASE64_OPEN } from '../json/json-text.ts'
 
 const CR = 0x0d

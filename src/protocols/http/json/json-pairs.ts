@@ -20,7 +20,7 @@ import {
   OPEN_BRACE,
   OPEN_BRACKET,
   QUOTE,
-} from '../../requests/json-scanner.ts'
+} from '../../../requests/json-scanner.ts'
 
 /** Maximum number of pairs in a body. */
 export const MAX_PAIRS = 100_000

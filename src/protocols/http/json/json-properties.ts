@@ -7,7 +7,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { CacheError } from '../../../model/errors.ts'
-import { CLOSE_BRACE, COLON, COMMA, JsonScanner, OPEN_BRACE, QUOTE } from '../../requests/json-scanner.ts'
+import { CLOSE_BRACE, COLON, COMMA, JsonScanner, OPEN_BRACE, QUOTE } from '../../../requests/json-scanner.ts'
 import type { Schema } from '../request/parameter.ts'
 
 /**

@@ -10,7 +10,7 @@
 import { Condition, ExpiryMode, Flag, Op, Operation, type Outcome } from '../../../cache/operation.ts'
 import { run } from '../../../cache/promises.ts'
 import { CacheError } from '../../../model/errors.ts'
-import { KEY_NOT_FOUND, type UserCache } from '../../requests/user-cache.ts'
+import { KEY_NOT_FOUND, type UserCache } from '../../../requests/user-cache.ts'
 import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } from './entity-tag.ts'
 
 /**

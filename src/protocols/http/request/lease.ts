@@ -1,11 +1,11 @@
 /**
  * The HTTP headers for leases. A lease lets one client compute a missing value while others wait
- * for it (see `protocols/requests/lease-reads.ts`).
+ * for it (see `requests/lease-reads.ts`).
  */
 import { MAX_LEASE_MS, MAX_REFRESH_MS } from '../../../cache/stampede-leases.ts'
 import { CacheError } from '../../../model/errors.ts'
 import { parseVersion, type Version } from '../../../model/version.ts'
-import type { LeaseRequest } from '../../requests/lease-reads.ts'
+import type { LeaseRequest } from '../../../requests/lease-reads.ts'
 import type { Parameter } from './parameter.ts'
 import { parseDurationMs } from './ttl.ts'
 

@@ -1,7 +1,8 @@
 /** Route check: refuses headers and bodies that the route of a request cannot honour. */
+
+import type { Permission } from '../../../connections/client-login.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { CacheError } from '../../../model/errors.ts'
-import type { Permission } from '../../connections/client-login.ts'
 import type { HttpRoute } from '../http-stats.ts'
 import type { HttpRequest } from '../wire/request.ts'
 import { LEASE, LEASE_TOKEN } from './lease.ts'

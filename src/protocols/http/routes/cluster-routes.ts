@@ -4,7 +4,7 @@
  */
 import { promised } from '../../../cache/promises.ts'
 import { CacheError } from '../../../model/errors.ts'
-import type { JsonScanner } from '../../requests/json-scanner.ts'
+import type { JsonScanner } from '../../../requests/json-scanner.ts'
 import type { Exchange } from '../exchange.ts'
 import { type ObjectSchema, readProperties, readText } from '../json/json-properties.ts'
 import { JSON_FORM, JSON_TYPE } from '../request/media-type.ts'

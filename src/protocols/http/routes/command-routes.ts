@@ -3,8 +3,9 @@
  * (https://upstash.com/docs/redis/features/restapi). Its form with the command in the path is left
  * out, because it collides with `/get/{key}`. `../commands/` executes the commands.
  */
+
+import { EACH_COMMAND } from '../../../connections/client-login.ts'
 import { CacheError } from '../../../model/errors.ts'
-import { EACH_COMMAND } from '../../connections/client-login.ts'
 import { CommandClient } from '../commands/command-client.ts'
 import type { RequestKind } from '../commands/command-response.ts'
 import type { Exchange } from '../exchange.ts'

@@ -1,7 +1,7 @@
 /** OpenAPI 3.1.0: generates the document at `/openapi.json` from the routes (see route.ts). */
 
+import { EACH_COMMAND } from '../../../connections/client-login.ts'
 import { ERRORS, type ErrorCode, publicCode } from '../../../model/errors.ts'
-import { EACH_COMMAND } from '../../connections/client-login.ts'
 import { JSON_FORM } from '../request/media-type.ts'
 import type { Parameter, Schema } from '../request/parameter.ts'
 import { type Content, REPLY, type Route, type RouteResponse } from './route.ts'

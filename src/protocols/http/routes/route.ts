@@ -6,11 +6,11 @@
  */
 
 import type { Cache } from '../../../cache/cache.ts'
+import type { CommandContext } from '../../../commands/command-context.ts'
+import type { Permission } from '../../../connections/client-login.ts'
 import type { ErrorCode } from '../../../model/errors.ts'
-import type { CommandContext } from '../../commands/command-context.ts'
-import type { Permission } from '../../connections/client-login.ts'
-import type { KeyWatches } from '../../requests/key-watches.ts'
-import type { LeaseReads } from '../../requests/lease-reads.ts'
+import type { KeyWatches } from '../../../requests/key-watches.ts'
+import type { LeaseReads } from '../../../requests/lease-reads.ts'
 import type { Exchange } from '../exchange.ts'
 import type { HttpRoute } from '../http-stats.ts'
 import type { Parameter, Schema } from '../request/parameter.ts'

@@ -1,7 +1,7 @@
 /** Watch routes: `/watch` sends the changes of keys as server-sent events (HTML standard, 9.2). */
 import { isUtf8 } from 'node:buffer'
 import { NO_BYTES } from '../../../lib/bytes.ts'
-import type { Change } from '../../requests/key-watches.ts'
+import type { Change } from '../../../requests/key-watches.ts'
 import type { Exchange } from '../exchange.ts'
 import { PREFIX } from '../request/parameter.ts'
 import type { Route, RouteParts } from './route.ts'

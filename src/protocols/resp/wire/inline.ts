@@ -4,7 +4,7 @@
  * Blanks separate words. Double quotes allow the escapes `\n \r \t \b \a \xHH`, and `\` before any
  * other character. Single quotes allow `\'` only. A closing quote ends its word.
  */
-import type { Arguments } from '../../commands/arguments.ts'
+import type { Arguments } from '../../../commands/arguments.ts'
 
 const DOUBLE_QUOTE = 0x22
 const SINGLE_QUOTE = 0x27

@@ -16,10 +16,11 @@
  *
  * Inline commands are split into words and quoted as in Redis (see inline.ts).
  */
+
+import { Arguments, argumentTooLong, MAX_ARGUMENTS, PAYLOAD_AT } from '../../../commands/arguments.ts'
 import { buffers, MIN_POOLED_BYTES } from '../../../lib/buffer-pool.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import type { RequestBatch } from '../../../model/request-batch.ts'
-import { Arguments, argumentTooLong, MAX_ARGUMENTS, PAYLOAD_AT } from '../../commands/arguments.ts'
 import { type BatchLimits, type OperationParser, parseBatch } from './batch-parser.ts'
 import { splitWords } from './inline.ts'
 

@@ -1,7 +1,7 @@
 /** The permissions of commands are the same over HTTP and over RESP. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { CommandTable } from '../../../../src/protocols/commands/table/command-table.ts'
+import { CommandTable } from '../../../../src/commands/table/command-table.ts'
 import { COMMANDS } from '../../../../src/protocols/resp/index.ts'
 import { accessWith } from '../../../support/access.ts'
 import { type Command, errorOf, Member, type Value } from './both-protocols.ts'

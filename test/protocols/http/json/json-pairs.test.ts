@@ -11,7 +11,7 @@ import type { Limits } from '../../../../src/cache/cache.ts'
 import { ValueKind } from '../../../../src/model/entry.ts'
 import { CacheError } from '../../../../src/model/errors.ts'
 import { MAX_PAIRS, PairReader } from '../../../../src/protocols/http/json/json-pairs.ts'
-import { MAX_DEPTH } from '../../../../src/protocols/requests/json-scanner.ts'
+import { MAX_DEPTH } from '../../../../src/requests/json-scanner.ts'
 
 const test = suite('json pairs')
 

@@ -4,26 +4,22 @@
  * No client may keep a value for longer than `BOUND_MS` after its member would read another one.
  */
 
+import { Arguments } from '../../../../src/commands/arguments.ts'
+import { CommandStats } from '../../../../src/commands/execute/command-stats.ts'
+import { Dispatcher, type DispatcherContext } from '../../../../src/commands/execute/dispatcher.ts'
+import { InFlightRequestPool } from '../../../../src/commands/execute/in-flight-request.ts'
+import type { Output } from '../../../../src/commands/execute/pipeline.ts'
+import { ReplyWriter } from '../../../../src/commands/reply-writer.ts'
+import { CommandTrace } from '../../../../src/commands/session/command-trace.ts'
+import { ErrorStats } from '../../../../src/commands/session/error-stats.ts'
+import { KeyTracking } from '../../../../src/commands/session/key-tracking.ts'
+import { type RespServerState, Session, type SessionControl } from '../../../../src/commands/session/session.ts'
+import { COMMANDS } from '../../../../src/commands/table/command-list.ts'
+import { CommandTable } from '../../../../src/commands/table/command-table.ts'
 import { SILENT } from '../../../../src/lib/logger.ts'
 import { SeededRandom } from '../../../../src/lib/random.ts'
 import { Entry } from '../../../../src/model/entry.ts'
 import { slotOf } from '../../../../src/model/slot.ts'
-import { Arguments } from '../../../../src/protocols/commands/arguments.ts'
-import { CommandStats } from '../../../../src/protocols/commands/execute/command-stats.ts'
-import { Dispatcher, type DispatcherContext } from '../../../../src/protocols/commands/execute/dispatcher.ts'
-import { InFlightRequestPool } from '../../../../src/protocols/commands/execute/in-flight-request.ts'
-import type { Output } from '../../../../src/protocols/commands/execute/pipeline.ts'
-import { ReplyWriter } from '../../../../src/protocols/commands/reply-writer.ts'
-import { CommandTrace } from '../../../../src/protocols/commands/session/command-trace.ts'
-import { ErrorStats } from '../../../../src/protocols/commands/session/error-stats.ts'
-import { KeyTracking } from '../../../../src/protocols/commands/session/key-tracking.ts'
-import {
-  type RespServerState,
-  Session,
-  type SessionControl,
-} from '../../../../src/protocols/commands/session/session.ts'
-import { COMMANDS } from '../../../../src/protocols/commands/table/command-list.ts'
-import { CommandTable } from '../../../../src/protocols/commands/table/command-table.ts'
 import { accessWith } from '../../../support/access.ts'
 import { clientMemory } from '../../../support/client-memory.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'

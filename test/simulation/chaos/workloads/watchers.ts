@@ -4,7 +4,7 @@
  * wait in batches. No client may keep a value for long after its member would read another one.
  */
 import type { User } from '../../../../src/access/index.ts'
-import { type Change, KeyWatches } from '../../../../src/protocols/requests/key-watches.ts'
+import { type Change, KeyWatches } from '../../../../src/requests/key-watches.ts'
 import { accessWith } from '../../../support/access.ts'
 import { THROWING } from '../../../support/barriers.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'

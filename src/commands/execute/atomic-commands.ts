@@ -1,0 +1,384 @@
+/**
+ * Atomic commands: executes commands together and without interruption, as one atomic request of
+ * the cache. This is needed for commands whose operations depend on earlier results, such as LMOVE,
+ * and for transactions with such a command or a script. If all keys are in one slot, the commands
+ * are sent to the primary of that slot, in this wire format:
+ *
+ *     request   u8 2 | u8 protocol | u16 watches x (block key | u48 ms | u16 counter |
+ *               text writer) | u32 commands x command
+ *     command   u8 database | block script, or empty | u32 x block: its keys, or the arguments
+ *     result    u8 0, 1 if a watched key has changed, or 2 after an exception | block replies
+ */
+import type { Cache, Execute } from '../../cache/cache.ts'
+import { AckMode, Condition, copyOutcome, Op, Operation, operationRow } from '../../cache/operation.ts'
+import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
+import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
+import type { Logger } from '../../lib/logger.ts'
+import { CacheError, type Done, ERRORS } from '../../model/errors.ts'
+import { slotOf } from '../../model/slot.ts'
+import { DATABASES, storedKey } from '../../model/stored-key.ts'
+import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
+import { MAX_MEMORY_BYTES } from '../../scripting/index.ts'
+import { Arguments, argumentsOf } from '../arguments.ts'
+import { ReplyError } from '../reply-error.ts'
+import type { Protocol, ReplyWriter } from '../reply-writer.ts'
+import type { PreparedScript, ScriptUnit, Session, Watch } from '../session/session.ts'
+import type { SavedOutcome } from '../table/command.ts'
+import { type CommandTable, type ResolvedCommand, resolveCommand } from '../table/command-table.ts'
+import { keyAfter } from '../table/key-positions.ts'
+import { errorText, NO_ROOM_FOR_REPLY, outcomeBytes, writeCacheError } from '../table/outcome-reply.ts'
+import { CommandReply } from './command-reply.ts'
+import { isLong, LongCommand } from './long-command.ts'
+
+/**
+ * The first byte of an atomic request between members tells its type. This value marks a list of
+ * commands, whereas 0 and 1 mark a single script.
+ */
+export const COMMANDS_REQUEST = 2
+const KEYS_CHANGED = 1
+const FAILED = 2
+/**
+ * All replies of one atomic request (such as a transaction) share a size limit. This many bytes of
+ * that limit are set aside for each command, so that there is always space for its error reply.
+ */
+const SHORT_REPLY_BYTES = 256
+/**
+ * All replies of one atomic request (such as a transaction) share a size limit. A script starts
+ * only if this many bytes of that limit are still free. Lua's memory limit keeps a script from
+ * returning more than this, so its reply always fits, and items that it has popped are never lost.
+ */
+const SCRIPT_REPLY_BYTES = MAX_MEMORY_BYTES / 2
+
+/** A command on keys that is executed as part of an atomic unit. */
+export interface UnitCommand {
+  readonly command: ResolvedCommand
+  readonly args: Arguments
+  readonly database: number
+  /** The script to run, if the command is EVAL or one of its variants. */
+  readonly script?: PreparedScript
+}
+
+export interface AtomicCall {
+  readonly session: Session
+  readonly protocol: Protocol
+  readonly commands: readonly UnitCommand[]
+  readonly watches: readonly Watch[]
+  /**
+   * An optional routing key, including its database prefix. If it is set, the request goes to the
+   * primary of this key, regardless of the keys of the commands. The caller must ensure that the
+   * commands' keys have the same primary, because their slots are not locked.
+   */
+  readonly route?: Buffer
+}
+
+/**
+ * Runs a script that another member has encoded with `PreparedScript.encode`. Returns its reply.
+ */
+export type ServeScript = (request: Buffer, keys: readonly Buffer[], unit: ScriptUnit) => Buffer
+
+/**
+ * One command of an atomic request. If the request came from another member, the field `command` is
+ * missing. The command is then looked up by its name in `args` when it is executed, so that an
+ * unknown name results in an ordinary error reply.
+ */
+interface Step extends Pick<UnitCommand, 'args' | 'database'> {
+  readonly command?: ResolvedCommand
+  readonly script?: Pick<PreparedScript, 'run'>
+}
+
+interface Request {
+  readonly protocol: Protocol
+  readonly commands: readonly Step[]
+  readonly watches: readonly Watch[]
+}
+
+/**
+ * The result of an atomic request: one reply for each command, or a status code if a watched key
+ * has changed or an exception occurred.
+ */
+type Result = readonly Buffer[] | typeof KEYS_CHANGED | typeof FAILED
+
+/**
+ * The callback of an atomic call, which gets one reply for each command, or `null` if a watched key
+ * has changed.
+ */
+export type AtomicDone = Done<readonly Buffer[] | null>
+
+export class AtomicCommands {
+  readonly #table: CommandTable
+  readonly #logger: Logger
+
+  constructor(table: CommandTable, logger: Logger) {
+    this.#table = table
+    this.#logger = logger
+  }
+
+  run(call: AtomicCall, done: AtomicDone): void {
+    const { session, commands, watches } = call
+    const { cache } = session
+    const { room } = session.control
+    const keys = call.route === undefined ? commands.flatMap(storedKeysOf) : [call.route]
+    for (const { key } of watches) keys.push(key)
+    if (commands.some(({ command }) => command.writes)) {
+      session.writes(cache)
+      session.writtenSlots = null
+    }
+    const spansSlots = commands.some(({ script }) => script) && new Set(keys.map((key) => slotOf(key))).size > 1
+    let result: Result = FAILED
+    const effects: ScriptUnit['effects'] = []
+    cache.atomically({
+      keys: [],
+      storedKeys: keys,
+      stores: commands.some(
+        ({ command, script }) => command.row.flags.includes('denyoom') || script?.readOnly === false,
+      ),
+      ack: commands.some(mayWrite) ? session.ack : AckMode.Local,
+      requester: session,
+      room,
+      timing: session.timing,
+      origin: session.tracking?.origin ?? '',
+      run: (execute) => {
+        const unit = { execute, database: session.database, spansSlots, effects }
+        effects.length = 0
+        result = this.#guarded(() => this.#execute(call, cache, unit))
+        // Charge large replies to the client's memory, because they may stay in memory until a
+        // replica has acknowledged the writes.
+        const bytes = typeof result === 'number' ? 0 : bytesOf(result)
+        if (bytes > SMALL_RESULT_BYTES) room?.collected(bytes)
+      },
+      encode: () => encodeCall(call),
+      onResult: (received) => {
+        result = decodeResult(received, commands.length)
+      },
+      done: (error) => {
+        try {
+          runEffects(effects, error)
+          if (error !== null) done(error, null)
+          else if (result === FAILED) done(new CacheError('INTERNAL', 'internal error'), null)
+          else done(null, result === KEYS_CHANGED ? null : result)
+        } catch (fault) {
+          session.barrier.fail(fault)
+        }
+      },
+    })
+  }
+
+  /**
+   * Executes an atomic request that another member has sent, and returns the encoded result.
+   * `cache` and `execute` operate on the database with the number `database`.
+   */
+  serve(reader: ByteReader, cache: Cache, database: number, execute: Execute, serveScript: ServeScript): Buffer {
+    const unit = { execute, database, spansSlots: false, effects: [] }
+    return encodeResult(this.#guarded(() => this.#execute(decodeRequest(reader, serveScript), cache, unit)))
+  }
+
+  /**
+   * Calls `execute`. If it throws, logs the exception and returns `FAILED`. The exception must not
+   * propagate into the cache, because the cache may be holding slot locks. A status code can also
+   * be sent on to a client that is connected to another member, which an exception cannot.
+   */
+  #guarded(execute: () => Result): Result {
+    try {
+      return execute()
+    } catch (fault) {
+      rethrowIfFatal(fault)
+      this.#logger.error({ err: fault }, 'internal error')
+      return FAILED
+    }
+  }
+
+  #execute({ protocol, watches, commands }: Request, cache: Cache, unit: Omit<ScriptUnit, 'time'>): Result {
+    for (const watch of watches) if (!unit.execute(requirement(watch)).requirementMet) return KEYS_CHANGED
+    const reply = new CommandReply(protocol)
+    const time = { startedMs: null }
+    let leftBytes = MAX_UNIT_RESULT_BYTES - commands.length * SHORT_REPLY_BYTES
+    return commands.map(({ command, args, database, script }) => {
+      let hasWritten = false
+      const execute: Execute = (operation) => {
+        if (database !== unit.database) operation.storeKeys(database)
+        // Cap the size of an operation's result only if the operation writes. Reads are not capped,
+        // because a command may read a large intermediate result and still have a small reply.
+        if (operationRow(operation.code)?.writes)
+          operation.maxResultBytes = Math.min(operation.maxResultBytes, leftBytes)
+        const outcome = unit.execute(operation)
+        hasWritten ||= outcome.written
+        return outcome
+      }
+      try {
+        if (leftBytes < (script === undefined ? 0 : SCRIPT_REPLY_BYTES)) reply.writer.error(NO_ROOM_FOR_REPLY)
+        else if (script !== undefined) reply.writer.raw(script.run({ ...unit, execute, database, time }))
+        else {
+          const resolved = command ?? resolveCommand(this.#table.find(args), args)
+          executeCommand(resolved, args, execute, reply.writer, cache.select(database))
+        }
+      } catch (error) {
+        writeCacheError(reply.writer, error, this.#logger)
+      }
+      let one = reply.toOwnBuffer()
+      if (one.length > SHORT_REPLY_BYTES + Math.max(0, leftBytes) && !hasWritten) {
+        reply.writer.error(NO_ROOM_FOR_REPLY)
+        one = reply.toOwnBuffer()
+      }
+      leftBytes -= Math.max(0, one.length - SHORT_REPLY_BYTES)
+      return one
+    })
+  }
+}
+
+/**
+ * Runs the side effects that scripts have deferred, such as PUBLISH. They are skipped if the atomic
+ * request failed with an error that guarantees that nothing was written.
+ */
+export function runEffects(effects: ScriptUnit['effects'], error: CacheError | null): void {
+  if (error?.row.touched !== 'no') for (const { run } of effects) run()
+}
+
+function bytesOf(replies: readonly Buffer[]): number {
+  return replies.reduce((sum, { length }) => sum + length, 0)
+}
+
+function mayWrite({ command, script }: UnitCommand): boolean {
+  return script === undefined ? command.writes : !script.readOnly
+}
+
+/** Returns copies of the key arguments of a command, without a database prefix. */
+function keysOf({ command, args }: Pick<UnitCommand, 'command' | 'args'>): Buffer[] {
+  const keys: Buffer[] = []
+  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.copy(i))
+  return keys
+}
+
+/**
+ * Returns the keys that must be locked for a command, each with its database prefix. For MOVE and
+ * COPY, the list includes the destination key in the other database. For a script without keys, it
+ * holds one empty key, which routes the script to the slot of its database.
+ */
+export function storedKeysOf(one: UnitCommand): Buffer[] {
+  const keys = keysOf(one).map((key) => storedKey(one.database, key))
+  if (keys.length === 0 && one.script !== undefined) return [storedKey(one.database, NO_BYTES)]
+  const { action, name } = one.command
+  if (action.kind !== 'one' || (name !== 'move' && name !== 'copy')) return keys
+  const operation = new Operation()
+  try {
+    action.prepare(one.args, operation)
+    if (operation.targetDatabase !== null) keys.push(storedKey(operation.targetDatabase, operation.valueBytes()))
+  } catch (error) {
+    // Ignore invalid arguments here: the command reports them when it is executed.
+    if (!(error instanceof ReplyError)) throw error
+  }
+  return keys
+}
+
+/** Executes a command on keys with `execute`, and writes its reply. */
+export function executeCommand(
+  command: ResolvedCommand,
+  args: Arguments,
+  execute: Execute,
+  reply: ReplyWriter,
+  cache: Cache,
+): void {
+  const { action } = command
+  if (isLong(command, args)) {
+    const long = new LongCommand(command, args, cache.limits)
+    const partReply = new CommandReply(reply.protocol)
+    for (const part of long.inOrder()) {
+      executeCommand(command, part, execute, partReply.writer, cache)
+      if (!long.add(partReply.toOwnBuffer())) break
+      if (long.replyBytes > MAX_UNIT_RESULT_BYTES) throw new ReplyError(NO_ROOM_FOR_REPLY)
+    }
+    long.writeReply(reply)
+  } else if (action.kind === 'atomic') {
+    action.timeoutMs?.(args)
+    action.run(
+      args,
+      (operation) => {
+        const outcome = execute(operation)
+        if (outcome.error !== null) throw new CacheError(outcome.error, ERRORS[outcome.error].meaning)
+        return outcome
+      },
+      reply,
+      cache,
+    )
+  } else if (action.kind === 'one') {
+    const operation = new Operation()
+    action.prepare(args, operation)
+    const outcome = execute(operation)
+    if (outcome.error !== null)
+      reply.error(errorText(new CacheError(outcome.error, ERRORS[outcome.error].meaning), operation.code))
+    else action.writeReply(reply, outcome, args, action.needsTime === true ? (outcome.nowMs ?? cache.nowMs) : 0)
+  } else if (action.kind === 'many') {
+    const operations = action.prepare(args, cache.limits)
+    const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
+    for (let i = 0, bytes = 0; i < operations.length; i++) {
+      const operation = operations[i] as Operation
+      const outcome = copyOutcome(execute(operation))
+      // Fail the command if its results exceed the size limit. The error cannot hide a completed
+      // write from the client, because only read commands have results that large.
+      bytes += outcomeBytes(outcome)
+      if (bytes > MAX_UNIT_RESULT_BYTES) throw new ReplyError(NO_ROOM_FOR_REPLY)
+      outcomes[i] = outcome
+      if (operation.code === Op.Require && !outcome.requirementMet) i += operation.skipCount
+    }
+    action.writeReply(reply, outcomes, args)
+  }
+}
+
+/** Returns an operation that checks that a watched key still has the version that WATCH saw. */
+export function requirement({ key, ms, counter, writer }: Watch): Operation {
+  const operation = new Operation().reset(Op.Require).setKey(key).setVersion(ms, counter, writer)
+  operation.isStored = true
+  operation.condition = Condition.IfUnchanged
+  return operation
+}
+
+function encodeCall({ protocol, watches, commands }: AtomicCall): Buffer {
+  const request = new ByteWriter(256).u8(COMMANDS_REQUEST).u8(protocol).u16(watches.length)
+  for (const { key, ms, counter, writer } of watches) request.block(key).u48(ms).u16(counter).text(writer)
+  request.u32(commands.length)
+  for (const one of commands) {
+    const { args, database, script } = one
+    const words = script === undefined ? args : argumentsOf(keysOf(one))
+    request.u8(database).block(script?.encode() ?? NO_BYTES)
+    request.u32(words.count)
+    for (let i = 0; i < words.count; i++) request.block(words.buffer, words.start(i), words.end(i))
+  }
+  return request.toBuffer()
+}
+
+function decodeRequest(reader: ByteReader, serveScript: ServeScript): Request {
+  const protocol = reader.u8() as Protocol
+  const watches: Watch[] = []
+  for (let left = reader.u16(); left > 0; left--)
+    watches.push({ key: reader.block(), ms: reader.u48(), counter: reader.u16(), writer: reader.text() })
+  const commands: Step[] = []
+  for (let left = reader.u32(); left > 0; left--) {
+    const database = reader.u8()
+    if (database >= DATABASES) throw new MalformedError(`there is no database ${database}`)
+    const script = reader.block()
+    const args = new Arguments()
+    args.reset(reader.buffer)
+    for (let more = reader.u32(); more > 0; more--) {
+      const length = reader.u32()
+      const start = reader.skip(length)
+      args.add(start, start + length)
+    }
+    const keys = (): Buffer[] => args.words()
+    const run = (unit: ScriptUnit): Buffer => serveScript(script, keys(), unit)
+    commands.push(script.length === 0 ? { args, database } : { args, database, script: { run } })
+  }
+  return { protocol, watches, commands }
+}
+
+function encodeResult(result: Result): Buffer {
+  if (typeof result === 'number') return Buffer.of(result)
+  const writer = new ByteWriter(1 + 4 * result.length + bytesOf(result)).u8(0)
+  for (const reply of result) writer.block(reply)
+  return writer.view()
+}
+
+function decodeResult(result: Buffer, commands: number): Result {
+  const reader = new ByteReader(result)
+  const status = reader.u8()
+  if (status !== 0) return status === KEYS_CHANGED ? KEYS_CHANGED : FAILED
+  return Array.from({ length: commands }, () => reader.block())
+}

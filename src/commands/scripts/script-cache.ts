@@ -1,0 +1,200 @@
+/**
+ * ScriptCache: the scripts that EVALSHA can run, by their SHA-1.
+ *
+ * SCRIPT LOAD stores a script at all members, which keep it until SCRIPT FLUSH. Each member also
+ * caches the most recently used scripts that it has received with EVAL. A member that does not know
+ * a script asks the others. The members exchange scripts as Pub/Sub messages, on an internal
+ * channel that clients cannot subscribe to.
+ *
+ * When a member first sees another member, it also copies the scripts that SCRIPT LOAD has stored
+ * there. So these scripts survive a rolling update, even if no client runs them meanwhile.
+ */
+
+import { hash } from 'node:crypto'
+import type { Cache, Cluster, MemberCall } from '../../cache/cache.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { block, list, text, u32 } from '../../lib/layout.ts'
+import { forEachInSlices } from '../../lib/time-slice.ts'
+import { CallKind } from '../../model/call-kind.ts'
+import { parseScript, type Script } from '../../scripting/index.ts'
+import { MemberSync } from '../member-sync.ts'
+import { MEMBER_CHANNEL } from '../session/pubsub.ts'
+
+/**
+ * Two size limits: the first for all scripts that SCRIPT LOAD has stored, and the second for the
+ * whole script cache.
+ */
+const MAX_LOADED_BYTES = 8 * 1024 * 1024
+const MAX_BYTES = 16 * 1024 * 1024
+/** The memory of a script in addition to its source. */
+const OVERHEAD_BYTES = 512
+
+const LOAD = 0x4c
+const KEEP = 0x4b
+const WANTED = 0x57
+const FLUSH = 0x46
+
+/**
+ * The call that fetches from another member the sources of the scripts that SCRIPT LOAD has stored
+ * there. The request lists the SHA-1s that the caller already has, and the response omits those
+ * scripts.
+ */
+const LOADED_SCRIPTS: MemberCall<readonly string[], readonly Buffer[]> = {
+  kind: CallKind.LoadedScripts,
+  request: list(u32, text),
+  response: list(u32, block),
+}
+
+interface Stored {
+  readonly script: Script
+  /** True if SCRIPT LOAD has stored the script. It is then never evicted. */
+  loaded: boolean
+  /**
+   * True if the script has been used since eviction last looked at it. Such a script is skipped
+   * once (second-chance algorithm).
+   */
+  used: boolean
+}
+
+export class ScriptCache {
+  readonly sync: MemberSync
+  readonly #cluster: Cluster
+  readonly #clock: Clock
+  /** The cached scripts by SHA-1, in the order of eviction. */
+  readonly #scripts = new Map<string, Stored>()
+  #bytes = 0
+  #loadedBytes = 0
+  #flushes = 0
+  #isCopying = false
+
+  constructor(cache: Pick<Cache, 'cluster' | 'topology'>, clock: Clock) {
+    this.#cluster = cache.cluster
+    this.#clock = clock
+    this.sync = new MemberSync(cache, (member, done) => this.#copyFrom(member, done))
+    cache.cluster.answer(LOADED_SCRIPTS, (shas, respond) => {
+      const known = new Set(shas)
+      respond(this.#loaded().flatMap(({ sha, body }) => (known.has(sha) ? [] : [body])))
+    })
+  }
+
+  get count(): number {
+    return this.#scripts.size
+  }
+
+  get(sha: string): Script | undefined {
+    const stored = this.#scripts.get(sha)
+    if (stored !== undefined) stored.used = true
+    return stored?.script
+  }
+
+  /**
+   * Adds a valid script that a client has sent with EVAL to this member's script cache, from which
+   * it may later be evicted.
+   */
+  keep(body: Buffer): Script {
+    return this.#add(body, false)
+  }
+
+  /** Whether SCRIPT LOAD may store this script without exceeding `MAX_LOADED_BYTES`. */
+  hasRoom(body: Buffer): boolean {
+    return this.#loadedBytes + sizeOf(body) <= MAX_LOADED_BYTES
+  }
+
+  /**
+   * Stores a valid script at all reachable members. A member that is unreachable now fetches the
+   * script when it needs it.
+   */
+  load(body: Buffer, done: () => void): void {
+    this.#cluster.publish(MEMBER_CHANNEL, message(LOAD, body), done)
+  }
+
+  /** Asks the other members for a script that is not known here. */
+  fetch(sha: string, done: (script: Script | undefined) => void): void {
+    this.#cluster.publish(MEMBER_CHANNEL, message(WANTED, Buffer.from(sha)), () => done(this.get(sha)))
+  }
+
+  flush(done: () => void): void {
+    this.#cluster.publish(MEMBER_CHANNEL, message(FLUSH), done)
+  }
+
+  /**
+   * Handles a message about scripts that a member has published: a script to store, a request for a
+   * script, or SCRIPT FLUSH.
+   */
+  receive(bytes: Buffer): void {
+    const type = bytes[0]
+    const body = bytes.subarray(1)
+    if (type === LOAD || type === KEEP) {
+      this.#add(body, type === LOAD && this.hasRoom(body))
+    } else if (type === WANTED) {
+      const stored = this.#scripts.get(body.toString('latin1'))
+      if (stored !== undefined)
+        this.#cluster.publish(MEMBER_CHANNEL, message(stored.loaded ? LOAD : KEEP, stored.script.body), () => {})
+    } else if (type === FLUSH) {
+      this.#flushes++
+      this.#scripts.clear()
+      this.#bytes = 0
+      this.#loadedBytes = 0
+    }
+  }
+
+  #loaded(): Script[] {
+    return [...this.#scripts.values()].flatMap(({ script, loaded }) => (loaded ? [script] : []))
+  }
+
+  /**
+   * Copies the scripts of SCRIPT LOAD that `member` has and this member lacks. Only one member is
+   * asked at a time, because several members would otherwise all send the same scripts.
+   */
+  #copyFrom(member: string, done: (isComplete: boolean) => void): void {
+    if (this.#isCopying) {
+      done(false)
+      return
+    }
+    this.#isCopying = true
+    const flushes = this.#flushes
+    const add = (body: Buffer): boolean => {
+      if (flushes === this.#flushes && this.hasRoom(body)) this.#add(body, true)
+      return true
+    }
+    const shas = this.#loaded().map(({ sha }) => sha)
+    this.#cluster.ask([member], LOADED_SCRIPTS, shas, (_error, responses) =>
+      forEachInSlices(this.#clock, responses?.[0] ?? [], add, () => {
+        this.#isCopying = false
+        done(responses?.length === 1)
+      }),
+    )
+  }
+
+  #add(body: Buffer, loaded: boolean): Script {
+    const sha = hash('sha1', body)
+    let stored = this.#scripts.get(sha)
+    if (stored === undefined) {
+      stored = { script: parseScript(Buffer.from(body)), loaded: false, used: true }
+      this.#scripts.set(sha, stored)
+      this.#bytes += sizeOf(body)
+    }
+    if (loaded && !stored.loaded) {
+      stored.loaded = true
+      this.#loadedBytes += sizeOf(body)
+    }
+    // Evict with the second-chance algorithm. Exact LRU would have to move a script at each use.
+    for (const [name, oldest] of this.#scripts) {
+      if (this.#bytes <= MAX_BYTES) break
+      if (oldest.loaded || oldest === stored) continue
+      this.#scripts.delete(name)
+      if (oldest.used) this.#scripts.set(name, oldest)
+      else this.#bytes -= sizeOf(oldest.script.body)
+      oldest.used = false
+    }
+    return stored.script
+  }
+}
+
+function sizeOf(body: Buffer): number {
+  return body.length + OVERHEAD_BYTES
+}
+
+function message(type: number, body: Buffer = Buffer.of()): Buffer {
+  return Buffer.concat([Buffer.of(type), body])
+}

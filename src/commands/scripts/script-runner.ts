@@ -1,0 +1,708 @@
+/**
+ * ScriptRunner: runs Lua scripts for EVAL and EVALSHA.
+ *
+ * A script with keys is one atomic request: the cache runs it without interruption on the declared
+ * keys, and each `redis.call` returns at once. A script without keys is not atomic. It may call
+ * commands on any key, and each command is a separate request.
+ *
+ * In an unsharded database, every script is an atomic request at the database's primary and may use
+ * any key. A script that calls SCAN or KEYS there may be suspended, and the other requests to
+ * unsharded databases wait until it ends (`scripting/exclusive-script.ts`).
+ *
+ * In a sharded database, SCAN must ask all members, which an atomic script cannot do. So if the
+ * first command of a script with keys is SCAN, the script is restarted and runs like a script
+ * without keys.
+ */
+import type { Cache, Execute } from '../../cache/cache.ts'
+import { AckMode, Op, type Operation, operationRow, type Requester } from '../../cache/operation.ts'
+import { SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../../cache/response-room.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
+import type { Logger } from '../../lib/logger.ts'
+import { isSharded, slotIn } from '../../model/slot.ts'
+import {
+  MEMORY_PER_REPLY_BYTE,
+  MIN_MEMORY_BYTES,
+  type Protocol,
+  parseScript,
+  type Script,
+  type ScriptClient,
+  type ScriptEngine,
+  type ScriptInput,
+} from '../../scripting/index.ts'
+import { Arguments } from '../arguments.ts'
+import {
+  type AtomicCommands,
+  COMMANDS_REQUEST,
+  executeCommand,
+  runEffects,
+  type ServeScript,
+} from '../execute/atomic-commands.ts'
+import { CommandReply } from '../execute/command-reply.ts'
+import { runDirect } from '../execute/direct-command.ts'
+import { adaptTo, rememberKeys } from '../execute/pipeline.ts'
+import { TransactionExecutor } from '../execute/transaction.ts'
+import { ReplyError } from '../reply-error.ts'
+import { errorOf } from '../reply-writer.ts'
+import type { PreparedScript, ScriptCall, Scripts, ScriptUnit, Session } from '../session/session.ts'
+import { checkChannel } from '../table/arguments/name-argument.ts'
+import { type CommandTable, type ResolvedCommand, resolveCommand, UnknownCommandError } from '../table/command-table.ts'
+import { keyAfter } from '../table/key-positions.ts'
+import { errorText, writeCacheError } from '../table/outcome-reply.ts'
+import { type Denial, denialOf } from '../table/permissions.ts'
+import type { ScriptCache } from './script-cache.ts'
+
+export interface ScriptRunnerOptions {
+  readonly cache: Cache
+  readonly engine: ScriptEngine
+  readonly scripts: ScriptCache
+  readonly table: CommandTable
+  readonly atomic: AtomicCommands
+  readonly logger: Logger
+  /**
+   * Creates the session in which a script runs if another member has forwarded it. `user` is the
+   * name of the user who called the script.
+   */
+  readonly session: (user: string) => Session
+}
+
+/** The state of a script that runs atomically, and its access to the keys. */
+interface Atomic {
+  readonly execute: Execute
+  /** Whether the script may use the key in argument `i`. */
+  readonly mayUse: (args: Arguments, i: number) => boolean
+  /** True if the script runs at the primary of an unsharded database, so all keys are local. */
+  readonly hasDatabase: boolean
+  /** True once the script has called its first command. */
+  hasCalled: boolean
+  /**
+   * The state that is kept for a script that may be attempted several times before its writes are
+   * committed. `effects` lists its side effects, which are deferred until the commit. `times` lists
+   * the replies that it got to TIME, which must be the same in every attempt.
+   */
+  readonly repeats: { readonly effects: ScriptUnit['effects']; readonly times: Buffer[]; timesRead: number } | null
+}
+
+/** The state in which the commands of one script are executed. */
+interface Context {
+  readonly session: Session
+  readonly readOnly: boolean
+  /** `null` if the script is not atomic: each of its commands is then a request of its own. */
+  readonly atomic: Atomic | null
+  readonly writer?: ScriptWriter
+}
+
+/**
+ * The `Requester` on whose behalf a script without keys writes. It lets the script wait for the
+ * disk only once, at its end, instead of after each write.
+ */
+class ScriptWriter implements Requester {
+  readonly syncsLater = true
+  hasWritten = false
+  /**
+   * The estimated Lua memory, in bytes, that is taken by large replies to the script's writes, such
+   * as popped items. This memory is charged to the script's client instead of being shared with
+   * other scripts. Otherwise their memory use could abort this script after a pop, and the popped
+   * items would be lost.
+   */
+  ownBytes = 0
+  readonly #session: Session
+
+  constructor(session: Session) {
+    this.#session = session
+  }
+
+  get gone(): boolean {
+    return this.#session.gone
+  }
+
+  replied(bytes: number): void {
+    if (bytes > SMALL_RESULT_BYTES) this.ownBytes += bytes * MEMORY_PER_REPLY_BYTE
+  }
+
+  adopt(operation: Operation): void {
+    this.hasWritten = true
+    operation.requester = this
+  }
+}
+
+const SHA_LENGTH = 40
+const LENGTH_BYTES = 4
+/**
+ * The length of `*1\r\n`. A script's command may run as a transaction of one command, and this
+ * array header is then stripped from the reply.
+ */
+const ARRAY_HEADER_BYTES = 4
+const STAR = 0x2a
+/**
+ * The commands that scripts may not call because they change the session. In Jackdaw they would
+ * affect the calling client's session, whereas in Redis they affect only the script.
+ */
+const CHANGES_SESSION: ReadonlySet<string> = new Set(['select', 'readonly', 'readwrite'])
+const UNKNOWN_COMMAND = 'ERR Unknown Redis command called from script'
+const NOT_LOCAL =
+  'ERR Script attempted to access a non local key in a cluster node: ' +
+  'declare it in KEYS, or add the database to the option unshardedDatabases'
+const WAITS =
+  'ERR This Redis command waits for other members and is not allowed from script with keys or in an unsharded database'
+/**
+ * The error with which an atomic script is aborted if its first command is SCAN. The script has had
+ * no effect at that point, so it is restarted as a non-atomic script. A client therefore sees this
+ * error only inside a transaction, where a restart is not possible.
+ */
+const SCANS_FIRST = 'ERR SCAN waits for other members and is not allowed from a script with keys in a transaction'
+const SCANS_FIRST_REPLY = Buffer.from(`-${SCANS_FIRST}\r\n`)
+/**
+ * The limit for the total bytes of PUBLISH messages that a script defers until its writes are
+ * committed. The messages are all published in one event-loop turn, which the script's time limit
+ * does not cover.
+ */
+const MAX_EFFECTS_BYTES = 4 * 1024 * 1024
+/**
+ * Each deferred PUBLISH message counts this many bytes toward `MAX_EFFECTS_BYTES` in addition to
+ * its length, so that the number of short messages is limited too.
+ */
+const EFFECT_BYTES = 1024
+const PUBLISHES_TOO_MUCH = 'ERR A script with keys of several slots can publish at most 4 MiB, or 4000 short messages'
+const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script'
+
+export class ScriptRunner implements Scripts {
+  readonly #options: ScriptRunnerOptions
+  /**
+   * The buffer for the reply of a command that an atomic script calls. All atomic scripts can share
+   * one buffer, because their commands reply synchronously.
+   */
+  readonly #reply = new CommandReply()
+  readonly #args = new Arguments()
+
+  constructor(options: ScriptRunnerOptions) {
+    this.#options = options
+    const { atomic, cache } = options
+    cache.handleAtomic((request, keys, execute, database) => {
+      if (request[0] === COMMANDS_REQUEST)
+        return atomic.serve(new ByteReader(request, 1), cache.select(database), database, execute, this.#serve)
+      try {
+        const { input, readOnly } = this.#decode(request, keys)
+        const session = options.session(input.user)
+        session.select(database)
+        if (mayPause(input, database)) return this.#runExclusively(session, input, readOnly, execute)
+        const unit = { execute, database, spansSlots: false, time: { startedMs: null }, effects: [] }
+        return this.#runAtomically(session, input, readOnly, unit)
+      } catch (error) {
+        return this.#failure(error)
+      }
+    })
+  }
+
+  run(call: ScriptCall, done: (reply: Buffer | string) => void): void {
+    this.#admit(call, done, (input, readOnly) => {
+      if (call.keys.length === 0 && isSharded(call.session.database))
+        this.#runInSlices(call.session, input, readOnly, done)
+      else this.#runAsUnit(call.session, input, readOnly, done)
+    })
+  }
+
+  prepare(call: ScriptCall, done: (script: PreparedScript | string) => void): void {
+    this.#admit(call, done, (input, readOnly) => done(this.#prepared(call.session, input, readOnly)))
+  }
+
+  load(body: Buffer, session: Session, done: (sha: string) => void): void {
+    const { scripts } = this.#options
+    const { sha } = this.#compiled(body, session)
+    if (!scripts.hasRoom(body))
+      throw new ReplyError('ERR there is no room for a further script: SCRIPT FLUSH removes all')
+    scripts.load(body, () => done(sha))
+  }
+
+  exist(shas: readonly string[], done: (known: readonly boolean[]) => void): void {
+    const known: boolean[] = shas.map(() => false)
+    let open = shas.length
+    for (const [i, sha] of shas.entries()) {
+      this.#find(sha.toLowerCase(), (script) => {
+        known[i] = script !== undefined
+        if (--open === 0) done(known)
+      })
+    }
+  }
+
+  flush(done: () => void): void {
+    this.#options.scripts.flush(done)
+  }
+
+  #find(sha: string, done: (script: Script | undefined) => void): void {
+    const { scripts } = this.#options
+    const known = scripts.get(sha)
+    if (known !== undefined || sha.length !== SHA_LENGTH) done(known)
+    else scripts.fetch(sha, done)
+  }
+
+  #compiled(body: Buffer, session: Session): Script {
+    const { engine, scripts } = this.#options
+    const script = parsed(body)
+    const known = scripts.get(script.sha)
+    if (known !== undefined) return known
+    const refusal = engine.check(script, nameOf(session))
+    if (refusal !== null) throw new ReplyError(refusal)
+    return scripts.keep(body)
+  }
+
+  /**
+   * Looks up the script that an EVAL or EVALSHA call refers to, and checks that the script may run.
+   * If it may not, the callback `refuse` is called with the error text.
+   */
+  #admit(
+    { session, script: given, isSha, keys, args, readOnly: isReadCommand }: ScriptCall,
+    refuse: (error: string) => void,
+    admit: (input: ScriptInput, readOnly: boolean) => void,
+  ): void {
+    const found = (script: Script | undefined): void => {
+      if (script === undefined) {
+        refuse('NOSCRIPT No matching script. Please use EVAL.')
+        return
+      }
+      const refusal = refusalOf(script, session, isReadCommand)
+      if (refusal !== null) {
+        refuse(refusal)
+        return
+      }
+      const readOnly = isReadCommand || script.flags?.has('no-writes') === true
+      if (!readOnly) {
+        session.writes(session.cache)
+        session.writtenSlots = null
+      }
+      admit({ script, user: nameOf(session), keys, args, protocol: session.protocol }, readOnly)
+    }
+    const sha = isSha ? given.toString('latin1').toLowerCase() : ''
+    const known = isSha ? this.#options.scripts.get(sha) : this.#compiled(given, session)
+    if (known !== undefined) found(known)
+    else this.#find(sha, session.barrier.around(found))
+  }
+
+  #runInSlices(session: Session, input: ScriptInput, readOnly: boolean, done: (reply: Buffer | string) => void): void {
+    const writer = new ScriptWriter(session)
+    const client = this.#clientOf({ session, readOnly, atomic: null, writer })
+    const finish = (reply: Buffer): void => {
+      if (writer.hasWritten)
+        session.cache.cluster.sync((error) => done(error === null ? reply : errorText(error, Op.Get)))
+      else done(reply)
+    }
+    const start = (): void =>
+      void this.#options.engine.start(input, client).then(finish, (error: unknown) => finish(this.#failure(error)))
+    const { room } = session.control
+    if (room === null) start()
+    else
+      room.wait(UNKNOWN_BYTES, (error) => {
+        // Release the client memory that was just reserved. The script may run for minutes, and
+        // each of its commands reserves memory for its own reply.
+        room.release()
+        if (error === null) start()
+        else done(errorText(error, Op.Get))
+      })
+  }
+
+  #runAsUnit(session: Session, input: ScriptInput, readOnly: boolean, done: (reply: Buffer | string) => void): void {
+    const { keys } = input
+    const script = this.#prepared(session, input, readOnly)
+    let reply = NO_BYTES
+    const effects: ScriptUnit['effects'] = []
+    const { database } = session
+    const { room } = session.control
+    const spansSlots = keys.some((key) => slotIn(database, key) !== slotIn(database, keys[0] as Buffer))
+    const keep = (result: Buffer): void => {
+      reply = result
+      // Charge a large reply to the client's memory, because the reply may stay in memory until a
+      // replica has acknowledged the script's writes.
+      if (reply.length > SMALL_RESULT_BYTES) room?.collected(reply.length)
+    }
+    session.cache.atomically({
+      // A script without keys is routed by an empty key. Any key would do, because all keys of an
+      // unsharded database are in one slot.
+      keys: keys.length === 0 ? [NO_BYTES] : keys,
+      stores: !script.readOnly,
+      ack: script.readOnly ? AckMode.Local : session.ack,
+      requester: session,
+      room,
+      timing: session.timing,
+      origin: session.tracking?.origin ?? '',
+      run: (execute) => {
+        if (mayPause(input, database)) return this.#runExclusively(session, input, readOnly, execute).then(keep)
+        effects.length = 0
+        return keep(script.run({ execute, database, spansSlots, time: { startedMs: null }, effects }))
+      },
+      encode: script.encode,
+      onResult: (result) => {
+        reply = result
+      },
+      done: (error) => {
+        runEffects(effects, error)
+        if (error === null && reply.equals(SCANS_FIRST_REPLY)) this.#runInSlices(session, input, readOnly, done)
+        else done(error === null ? reply : errorText(error, Op.Get))
+      },
+    })
+  }
+
+  #prepared(session: Session, input: ScriptInput, readOnly: boolean): PreparedScript {
+    const times: Buffer[] = []
+    let seeded: ScriptInput | null = null
+    return {
+      readOnly,
+      run: (unit) => {
+        // A script with keys in several slots may be attempted more than once. Give each attempt
+        // the same seed for `math.random`, so that all attempts call the same commands.
+        if (unit.spansSlots) seeded ??= { ...input, seed: this.#options.engine.newSeed() }
+        return this.#runAtomically(session, seeded ?? input, readOnly, unit, times)
+      },
+      encode: () => {
+        // The script will run at another member, which does not report the keys that it reads. So
+        // register all declared keys for CLIENT TRACKING.
+        for (const key of input.keys) session.tracking?.remember(key.toString('latin1'))
+        return encodeRequest(input, readOnly)
+      },
+    }
+  }
+
+  #clientOf(context: Context): ScriptClient {
+    const { session } = context
+    return {
+      call: (request, protocol) => {
+        let result: Buffer | null = null
+        let done = (reply: Buffer): void => {
+          result = reply
+        }
+        const args = argumentsOf(request, 0, request.length, new Arguments())
+        this.#command(context, args, new CommandReply(protocol), (reply) => done(reply))
+        return result ?? new Promise((resolve) => (done = resolve))
+      },
+      countKeys: () => new Promise((resolve) => session.cache.size((_, keys) => resolve(keys ?? 0))),
+      gone: () => session.gone,
+      ownBytes: () => context.writer?.ownBytes ?? 0,
+    }
+  }
+
+  /** Runs a script of a transaction that another member has sent. */
+  readonly #serve: ServeScript = (request, routedKeys, unit) => {
+    try {
+      const { input, readOnly } = this.#decode(request, routedKeys)
+      return this.#runAtomically(this.#options.session(input.user), input, readOnly, unit)
+    } catch (error) {
+      return this.#failure(error)
+    }
+  }
+
+  /**
+   * Decodes a script request that another member has built with `encodeRequest`. The request has
+   * only the number of the script's keys; the keys themselves are at the start of `routedKeys`.
+   */
+  #decode(request: Buffer, routedKeys: readonly Buffer[]): { input: ScriptInput; readOnly: boolean } {
+    const reader = new ByteReader(request)
+    const readOnly = reader.u8() === 1
+    const protocol = reader.u8() as Protocol
+    const keys = routedKeys.slice(0, reader.u32())
+    const script = this.#options.scripts.keep(reader.block())
+    const args: Buffer[] = []
+    for (let left = reader.u32(); left > 0; left--) args.push(reader.block())
+    return { input: { script, user: reader.text(), keys, args, protocol }, readOnly }
+  }
+
+  #runExclusively(session: Session, input: ScriptInput, readOnly: boolean, execute: Execute): Promise<Buffer> {
+    const { database } = session
+    const { local } = session.cache
+    const atomic = this.#atomicOf(session, input, { execute, database, spansSlots: false, effects: [] }, [])
+    const call = this.#callOf({ session, readOnly, atomic })
+    return this.#options.engine
+      .runExclusively(input, { call, size: () => local.size, isOwned: () => local.isOwned })
+      .catch((error: unknown) => this.#failure(error))
+  }
+
+  /**
+   * Runs a script without interruption. If this is a repeated attempt, `times` has the replies to
+   * TIME from the earlier attempts. The script gets the same replies again, so that it calls the
+   * same commands.
+   */
+  #runAtomically(
+    session: Session,
+    input: ScriptInput,
+    readOnly: boolean,
+    unit: ScriptUnit,
+    times: Buffer[] = [],
+  ): Buffer {
+    const call = this.#callOf({ session, readOnly, atomic: this.#atomicOf(session, input, unit, times) })
+    // Switch to the script's database while it runs. In a transaction, a SELECT that was queued
+    // before the script has not changed the session yet.
+    const { database } = session
+    if (unit.database !== database) session.select(unit.database)
+    try {
+      return this.#options.engine.run(input, call, unit.time)
+    } catch (error) {
+      return this.#failure(error)
+    } finally {
+      if (unit.database !== database) session.select(database)
+    }
+  }
+
+  #callOf(context: Context): (memory: Buffer, start: number, end: number, protocol: Protocol) => Buffer {
+    return (memory, start, end, protocol) =>
+      this.#commandAtOnce(context, argumentsOf(memory, start, end, this.#args), protocol)
+  }
+
+  #atomicOf(session: Session, input: ScriptInput, unit: Omit<ScriptUnit, 'time'>, times: Buffer[]): Atomic {
+    const execute: Execute = (operation) => {
+      // Refuse MOVE or COPY to another database if the destination key may be outside the script's
+      // slot. Only the script's declared keys are locked, and the destination is not one of them.
+      const leavesDatabase = (operation.targetDatabase ?? unit.database) !== unit.database
+      const leavesSlot = (): boolean => operation.secondSlotIn(unit.database) !== operation.slotIn(unit.database)
+      if (leavesDatabase && (unit.spansSlots || leavesSlot()) && !session.cache.cluster.alone)
+        throw new ReplyError(NOT_LOCAL)
+      // Limit the result size of a write to what fits into Lua's memory. Otherwise a pop could
+      // remove items that the script cannot receive, and they would be lost.
+      if (operationRow(operation.code)?.writes) operation.maxResultBytes = this.#options.engine.maxReplyBytes
+      return unit.execute(operation)
+    }
+    const mayRepeat = unit.spansSlots && !session.cache.cluster.alone
+    const repeats = mayRepeat ? { effects: unit.effects, times, timesRead: 0 } : null
+    const hasDatabase = !isSharded(unit.database) && !mayRepeat
+    return { execute, mayUse: this.#usable(input.keys, unit), hasDatabase, hasCalled: false, repeats }
+  }
+
+  /**
+   * Returns a predicate that tells whether an atomic script may use a key. If the script's declared
+   * keys are all in one slot, it may use any key of that slot. Otherwise it may use only the
+   * declared keys. If the cluster has a single member, it may use any key.
+   */
+  #usable(keys: readonly Buffer[], { database, spansSlots }: Omit<ScriptUnit, 'time'>): Atomic['mayUse'] {
+    const { cache } = this.#options
+    const slot = slotIn(database, keys[0] ?? NO_BYTES)
+    if (!spansSlots)
+      return (args, i) => slotIn(database, args.buffer, args.start(i), args.end(i)) === slot || cache.cluster.alone
+    const declared = new Set(keys.map((key) => key.toString('latin1')))
+    return (args, i) => declared.has(args.text(i, 'latin1')) || cache.cluster.alone
+  }
+
+  /** Executes a command of an atomic script. */
+  #commandAtOnce(context: Context, args: Arguments, protocol: Protocol): Buffer {
+    const atomic = context.atomic as Atomic
+    if (!atomic.hasCalled && isSharded(context.session.database) && args.is(0, 'SCAN'))
+      throw new ReplyError(SCANS_FIRST)
+    atomic.hasCalled = true
+    let result: Buffer | null = null
+    this.#command(context, args, this.#reply.open(protocol), (reply) => {
+      result = reply
+    })
+    const { repeats } = atomic
+    if (result !== null && repeats !== null && args.is(0, 'TIME')) {
+      repeats.times[repeats.timesRead] ??= Buffer.from(result)
+      return repeats.times[repeats.timesRead++] as Buffer
+    }
+    if (result !== null) return result
+    // An atomic script cannot wait for other members. So a PUBLISH that is still in progress
+    // returns 0 as its number of receivers.
+    if (this.#options.table.find(args)?.publishes) return Buffer.from(':0\r\n')
+    this.#reportRefusal(context, args, WAITS)
+    return errorReply(WAITS)
+  }
+
+  /**
+   * Logs a refused command of a script. If the script may be attempted several times, the entry is
+   * deferred, so that only the last attempt is logged.
+   */
+  #reportRefusal({ session, atomic }: Pick<Context, 'session' | 'atomic'>, args: Arguments, error: string): void {
+    const command = this.#options.table.find(args) ?? null
+    const report = (): void => session.reportRefusal(command, error, 'call')
+    if (atomic?.repeats == null) report()
+    else atomic.repeats.effects.push({ run: report, totalBytes: bytesOf(atomic.repeats.effects) })
+  }
+
+  /** Executes a command. `done` gets its reply, during this call or later. */
+  #command(
+    { session, readOnly, atomic, writer: scriptWriter }: Context,
+    args: Arguments,
+    reply: CommandReply,
+    done: (reply: Buffer) => void,
+  ): void {
+    const { engine, logger, table } = this.#options
+    const { cache } = session
+    const { writer } = reply
+    const replied = (bytes: Buffer): void => {
+      const error = errorOf(bytes)
+      if (error !== null) this.#reportRefusal({ session, atomic }, args, error)
+      done(bytes)
+    }
+    const finish = (): void => replied(reply.toBuffer())
+    try {
+      const command = resolved(table, args)
+      const { action } = command
+      session.server.trace.started(session, command, args, 'lua')
+      if (command.row.flags.includes('noscript') || CHANGES_SESSION.has(command.name))
+        throw new ReplyError('ERR This Redis command is not allowed from script')
+      refuseDenied(session, command, args)
+      rememberKeys(session, command, args)
+      if (readOnly && (command.writes || command.publishes))
+        throw new ReplyError('ERR Write commands are not allowed from read-only scripts.')
+      if (action.kind === 'direct' || action.kind === 'container') {
+        // Copy the arguments, because the command may use them after this call.
+        const call = { args: args.copyAll(), session, cache: session.guardedCache, reply: writer }
+        if (atomic?.hasDatabase && action.kind === 'direct' && action.runLocally !== undefined) {
+          action.runLocally(call)
+          finish()
+        } else if (atomic !== null && command.writes && !cache.cluster.alone) throw new ReplyError(WAITS)
+        else if (atomic?.repeats != null && command.publishes) {
+          checkChannel(args, 1, cache.limits)
+          const { effects } = atomic.repeats
+          const totalBytes = bytesOf(effects) + args.length(1) + args.length(2) + EFFECT_BYTES
+          if (totalBytes > MAX_EFFECTS_BYTES) throw new ReplyError(PUBLISHES_TOO_MUCH)
+          const once = { session, readOnly, atomic: { ...atomic, repeats: null } }
+          effects.push({ run: () => this.#command(once, call.args, new CommandReply(), () => {}), totalBytes })
+          writer.integer(0)
+          finish()
+        } else if (runDirect(command, { ...call, mustNotWait: atomic !== null, isOfScript: true }, finish)) finish()
+      } else if (atomic === null) {
+        new TransactionExecutor({
+          queue: [{ command, args }],
+          watches: [],
+          session,
+          reply: writer,
+          clock: session.clock,
+          severalSlots: true,
+          isExec: false,
+          adapt: (operation) => {
+            adaptTo(session, operation, command.writes, cache)
+            // Never read from a replica, because the script could write stale data back.
+            operation.maxStaleMs = 0
+            if (!command.writes) return
+            scriptWriter?.adopt(operation)
+            operation.maxResultBytes = engine.maxReplyBytes
+          },
+          gone: () => false,
+          maxReplyBytes: engine.maxReplyBytes,
+          atomic: this.#options.atomic,
+          count: () => {},
+          runDirect: () => {},
+          done: () => {
+            const bytes = reply.toBuffer()
+            if (command.writes) scriptWriter?.replied(bytes.length)
+            // Release the client memory that was reserved for this reply, so that the script's next
+            // command can reserve memory for its own reply. Keep only a limited amount for the
+            // earlier replies that the script still holds in Lua.
+            session.control.room?.release(Math.min(scriptWriter?.ownBytes ?? 0, MIN_MEMORY_BYTES))
+            replied(bytes[0] === STAR ? bytes.subarray(ARRAY_HEADER_BYTES) : bytes)
+          },
+        }).run()
+      } else {
+        if (!mayUseKeys(atomic, command, args)) throw new ReplyError(NOT_LOCAL)
+        executeCommand(command, args, atomic.execute, writer, cache)
+        finish()
+      }
+    } catch (error) {
+      writeCacheError(writer, error, logger)
+      finish()
+    }
+  }
+
+  #failure(error: unknown): Buffer {
+    const reply = new CommandReply()
+    writeCacheError(reply.writer, error, this.#options.logger)
+    return reply.toBuffer()
+  }
+}
+
+/**
+ * Whether a script may be suspended while it runs. Suspension is allowed only for a script that
+ * calls KEYS or SCAN in an unsharded database, because it costs a lock and a separate stack.
+ */
+function mayPause({ script }: ScriptInput, database: number): boolean {
+  return script.listsKeys && !isSharded(database)
+}
+
+/**
+ * Returns the error if the flags of a script forbid this call, or `null`. `isReadCommand` is true
+ * for EVAL_RO and EVALSHA_RO.
+ */
+function refusalOf({ flags }: Script, { server, cache }: Session, isReadCommand: boolean): string | null {
+  if (flags === null) return null
+  if (server.cluster && flags.has('no-cluster')) return "ERR Can not run script on cluster, 'no-cluster' flag is set."
+  if (flags.has('no-writes')) return null
+  if (isReadCommand) return 'ERR Can not execute a script with write flag using *_ro command.'
+  if (!flags.has('allow-oom') && cache.cluster.alone && !cache.hasRoom)
+    return "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'"
+  return null
+}
+
+/**
+ * Decodes the arguments of `redis.call` from Lua's memory. Their encoding is documented at
+ * `ScriptHost.call`.
+ */
+function argumentsOf(memory: Buffer, start: number, end: number, args: Arguments): Arguments {
+  args.reset(memory)
+  for (let at = start; at < end; ) {
+    const from = at + LENGTH_BYTES
+    at = from + memory.readUInt32LE(at)
+    args.add(from, at)
+  }
+  return args
+}
+
+/**
+ * Looks up the command that a script calls, and checks its number of arguments. Throws the error
+ * messages that Redis uses in scripts, which differ from those for clients.
+ */
+function resolved(table: CommandTable, args: Arguments): ResolvedCommand {
+  try {
+    return resolveCommand(table.find(args), args)
+  } catch (error) {
+    if (!(error instanceof ReplyError)) throw error
+    if (!(error instanceof UnknownCommandError)) throw new ReplyError(WRONG_ARITY)
+    // Add the name of the unknown command to the error message, which Redis does not do.
+    throw new ReplyError(`${UNKNOWN_COMMAND}: ${error.subject}`, 'latin1')
+  }
+}
+
+/** The error replies of Redis 7.0 for a command of a script that the ACL denies. */
+const DENIED: Readonly<Record<Denial['reason'], string>> = {
+  command: "ERR The user executing the script can't run this command or subcommand",
+  key: "ERR The user executing the script can't access at least one of the keys mentioned in the command arguments",
+  channel: "ERR The user executing the script can't publish to the channel mentioned in the command",
+}
+
+function refuseDenied({ user, server, client }: Session, command: ResolvedCommand, args: Arguments): void {
+  const denial: Denial | null =
+    user === null ? { reason: 'command', object: command.name } : denialOf(user, command, args)
+  if (denial === null) return
+  server.access.log.denied(client, user?.name ?? '', denial.reason, denial.object, 'lua')
+  throw new ReplyError(DENIED[denial.reason])
+}
+
+function mayUseKeys({ mayUse }: Atomic, command: ResolvedCommand, args: Arguments): boolean {
+  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i))
+    if (!mayUse(args, i)) return false
+  return true
+}
+
+function encodeRequest({ script, user, keys, args, protocol }: ScriptInput, readOnly: boolean): Buffer {
+  const writer = new ByteWriter(256)
+    .u8(readOnly ? 1 : 0)
+    .u8(protocol)
+    .u32(keys.length)
+    .block(script.body)
+    .u32(args.length)
+  for (const arg of args) writer.block(arg)
+  return writer.text(user).toBuffer()
+}
+
+function bytesOf(effects: ScriptUnit['effects']): number {
+  return effects.at(-1)?.totalBytes ?? 0
+}
+
+function nameOf({ user }: Session): string {
+  return user?.name ?? ''
+}
+
+function parsed(body: Buffer): Script {
+  try {
+    return parseScript(body)
+  } catch (error) {
+    throw new ReplyError(`ERR ${(error as Error).message}`)
+  }
+}
+
+function errorReply(text: string): Buffer {
+  return Buffer.from(`-${text}\r\n`)
+}

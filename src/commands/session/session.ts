@@ -1,0 +1,539 @@
+/**
+ * Session: the state of one connection that commands read and change.
+ *
+ * Commands reach the socket and the command queue only through the interface `control`, and the
+ * state that all sessions share only through `server`. So commands can be tested without a socket
+ * or a real server.
+ */
+
+import type { AccessControl, LoggedClient, User } from '../../access/index.ts'
+import type { Cache, Execute } from '../../cache/cache.ts'
+import type { AckMode, Requester } from '../../cache/operation.ts'
+import type { ResponseRoom } from '../../cache/response-room.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { Timing } from '../../model/timing.ts'
+import { FaultBarrier } from '../../requests/fault-barrier.ts'
+import type { LeaseReads } from '../../requests/lease-reads.ts'
+import type { TimeBudget } from '../../scripting/index.ts'
+import type { ErrorCounter, ReplyWriter } from '../reply-writer.ts'
+import type { CommandTrace } from './command-trace.ts'
+import type { ErrorStats } from './error-stats.ts'
+import type { KeyTracking } from './key-tracking.ts'
+import type { KeyspaceEvents } from './keyspace-events.ts'
+import type { PubSub, Receiver } from './pubsub.ts'
+import { describeRefusal, type ErrorSource } from './refusals.ts'
+import type { RemoteReceivers } from './remote-receivers.ts'
+import type { SubscriberHandover } from './subscriber-handover.ts'
+import type { SubscriptionReports } from './subscription-reports.ts'
+import type { TrackedClient } from './tracked-client.ts'
+
+/**
+ * The estimated memory of one subscription, tracked prefix or watched key, in bytes, not counting
+ * its name.
+ */
+const NAME_BYTES = 400
+
+/** A watched key and its version at the time of WATCH. */
+export interface Watch {
+  /** The key as it is stored, that is, with its database prefix. */
+  readonly key: Buffer
+  readonly ms: number
+  readonly counter: number
+  readonly writer: string
+}
+
+/**
+ * The state of CLIENT REPLY. `on`: all replies are sent. `off`: none are sent. `skip`: the next
+ * reply is omitted. `skipping`: CLIENT REPLY SKIP itself is being executed, and has no reply.
+ */
+export type ReplyMode = 'on' | 'off' | 'skip' | 'skipping'
+
+/** Operations of the connection that commands use. */
+export interface SessionControl extends Receiver {
+  /**
+   * The reservation of client memory for the reply of the command in progress. Commands that run in
+   * the pipeline each have their own reservation instead.
+   */
+  readonly room: ResponseRoom | null
+  /** Starts a transaction: the next commands are queued. */
+  multi(): void
+  /** Executes the queued commands and writes the reply of EXEC, now or later. */
+  exec(): void
+  /** Discards the queued commands and the watched keys. */
+  discard(): void
+  readonly inTransaction: boolean
+  readonly queued: number
+  /** True while a blocking command, such as BLPOP or WAIT, is in progress. */
+  readonly blocked: boolean
+  /**
+   * Ends a blocked command such as BLPOP, either with an error or as if it had timed out. Returns
+   * false if the client is not blocked on keys.
+   */
+  unblock(how: 'timeout' | 'error'): boolean
+  /** Closes the connection after the pending replies were sent. No further command is executed. */
+  end(): void
+  /** True once the server has closed its side of the connection. `send` then has no effect. */
+  readonly ended: boolean
+  /** Closes the connection at once. */
+  destroy(): void
+  /** Closes the connection after an exception in the code of a command. */
+  fail(error: unknown): void
+  /**
+   * Writes a push message, such as a Pub/Sub message, which is not the reply to a command. The
+   * message is sent at the end of this event-loop turn.
+   */
+  send(write: (reply: ReplyWriter) => void): void
+  /**
+   * The bytes of replies that the client has not read yet, and the bytes of its input that have not
+   * been executed yet.
+   */
+  readonly outputBytes: number
+  readonly inputBytes: number
+}
+
+/** Parameters of CONFIG GET and CONFIG SET. */
+export interface RedisSettings {
+  /** Returns the names of all parameters, in lower case. */
+  names(): readonly string[]
+  get(name: string): string
+  /**
+   * Validates a new value without setting it. Returns the reason why it is invalid, or `null` if it
+   * is valid.
+   */
+  refusal(name: string, value: string): string | null
+  /** Sets a parameter. The caller must have validated the value with `refusal`. */
+  set(name: string, value: string): void
+}
+
+/** One section of INFO. */
+export interface InfoSection {
+  /** The name of the section, capitalized as in Redis: `Server`, `Memory`. */
+  readonly name: string
+  readonly fields: readonly (readonly [name: string, value: string | number])[]
+}
+
+/**
+ * The pause that a CLIENT PAUSE command has requested. It ends at `untilMs`, measured by
+ * `Clock.now`.
+ */
+export interface Pause {
+  readonly untilMs: number
+  readonly writesOnly: boolean
+}
+
+/** The call statistics of one command: the number of calls and their duration. */
+export interface CommandTimes {
+  readonly name: string
+  readonly calls: number
+  readonly seconds: number
+  /**
+   * A histogram of the call durations: `buckets[i]` counts the calls that took up to 2^i
+   * microseconds.
+   */
+  readonly buckets: readonly number[]
+}
+
+/** A call of EVAL or one of its variants. */
+export interface ScriptCall {
+  readonly session: Session
+  /** The Lua source of the script, or for EVALSHA its SHA-1 in hexadecimal digits. */
+  readonly script: Buffer
+  readonly isSha: boolean
+  readonly keys: readonly Buffer[]
+  readonly args: readonly Buffer[]
+  /** True for EVAL_RO and EVALSHA_RO, in which commands that write fail. */
+  readonly readOnly: boolean
+}
+
+/** The atomic request in which a script with keys runs. */
+export interface ScriptUnit {
+  readonly execute: Execute
+  readonly database: number
+  /**
+   * True if the request has keys in several slots. The script can then use only its declared keys,
+   * because only these are fetched from other members.
+   */
+  readonly spansSlots: boolean
+  readonly time: TimeBudget
+  /**
+   * The deferred side effects of the script, such as PUBLISH. If the script is attempted several
+   * times, only the effects of the last attempt run, after its writes. In each element,
+   * `totalBytes` is the size of that effect plus all earlier ones.
+   */
+  readonly effects: { readonly run: () => void; readonly totalBytes: number }[]
+}
+
+/**
+ * A script with keys that is ready to run: its source is known, and the flags in its shebang line
+ * allow this call.
+ */
+export interface PreparedScript {
+  readonly readOnly: boolean
+  /** Runs the script in an atomic unit, and returns its reply in RESP. */
+  run(unit: ScriptUnit): Buffer
+  /** Encodes the script and its arguments, without its keys, for another member. */
+  encode(): Buffer
+}
+
+/** The operations behind EVAL, EVALSHA and SCRIPT. */
+export interface Scripts {
+  /**
+   * Runs a script. `done` gets its reply in RESP or the text of the server's error, during this
+   * call or later.
+   */
+  run(call: ScriptCall, done: (reply: Buffer | string) => void): void
+  /**
+   * Prepares a script with keys for a transaction. `done` gets the script or an error text, during
+   * this call or later. Throws `ReplyError` if the script cannot be compiled.
+   */
+  prepare(call: ScriptCall, done: (script: PreparedScript | string) => void): void
+  /**
+   * Stores a script at all members. `done` gets its SHA-1. Throws `ReplyError` if the script cannot
+   * be compiled or the script cache is full.
+   */
+  load(body: Buffer, session: Session, done: (sha: string) => void): void
+  /** Tells `done` for each SHA-1 whether any member has the script. */
+  exist(shas: readonly string[], done: (known: readonly boolean[]) => void): void
+  /** Removes all scripts from all members. */
+  flush(done: () => void): void
+}
+
+/** The snapshots in the data directory, for BGSAVE and LASTSAVE. */
+export interface Snapshots {
+  /** Starts a snapshot. Returns false if one is already being written. */
+  beginSnapshot(): boolean
+  /**
+   * Returns the state of the snapshots. `snapshotMs` is the time at which the last snapshot was
+   * completed, in ms since 1970.
+   */
+  stats(): { readonly snapshotMs: number; readonly hasFailed: boolean }
+}
+
+/** State that all sessions of the server share. */
+export interface RespServerState {
+  readonly access: AccessControl
+  readonly clock: Clock
+  readonly version: string
+  readonly pubsub: PubSub
+  readonly subscriptions: SubscriptionReports
+  readonly tracking: KeyTracking
+  readonly remoteReceivers: RemoteReceivers
+  readonly keyspaceEvents: KeyspaceEvents
+  readonly leases: LeaseReads
+  readonly trace: CommandTrace
+  readonly errorStats: ErrorStats
+  readonly scripts: Scripts
+  readonly sessions: ReadonlyMap<number, Session>
+  readonly settings: RedisSettings
+  /** `null` if the member has no data directory. */
+  readonly snapshots: Snapshots | null
+  /** Calls `done` with the report of TOP for the whole cluster. */
+  readonly top: (done: (report: object) => void) => void
+  readonly debugCommands: boolean
+  /**
+   * True if the client is connected to the port for Redis Cluster clients, so that its commands are
+   * redirected to the primary of their keys.
+   */
+  readonly cluster: boolean
+  readonly pause: Pause | null
+  /**
+   * While a member stops, holds back PUBLISH and PUBSUB until that member's subscribers have
+   * reconnected elsewhere, so that they miss no message.
+   */
+  readonly handover: Pick<SubscriberHandover, 'isHolding' | 'whenSubscribed'>
+  /** Time when this member closes its connections, by `Clock.now`; `null` unless it is stopping. */
+  readonly closesAtMs: number | null
+  setPause(pause: Pause | null): void
+  /** The sections of INFO about this member. */
+  info(): readonly InfoSection[]
+  commandTimes(): readonly CommandTimes[]
+  resetStats(): void
+}
+
+export class Session implements Requester, ErrorCounter {
+  readonly id: number
+  /** The protocol over which the commands arrive. */
+  readonly via: 'resp' | 'http'
+  /** The client's address and this member's address, each as `host:port`. */
+  readonly address: string
+  readonly localAddress: string
+  /** When the connection was accepted, by `Clock.now`. */
+  readonly createdAtMs: number
+  readonly server: RespServerState
+  readonly control: SessionControl
+  /**
+   * Measures the duration of the command in progress. Commands that run in the pipeline each have
+   * their own `Timing` instead.
+   */
+  readonly timing: Timing
+  /** True if the client runs on the same machine as this member. */
+  readonly local: boolean
+  /** The user of the connection. `null` if the client has to log in first. */
+  user: User | null
+  /** True if the client has logged in with a password or a certificate, and is not anonymous. */
+  loggedIn = false
+  lastActiveMs: number
+  /** True once the client has closed its side of the connection, or the connection is destroyed. */
+  gone = false
+  name = ''
+  libName = ''
+  libVersion = ''
+  noEvict = false
+  /**
+   * True after CLIENT NO-TOUCH ON: the client's reads then do not count as accesses for eviction.
+   */
+  noTouch = false
+  /**
+   * The acknowledgement mode of this client's writes (CLIENT ACK): which members must have stored a
+   * write before the client gets the reply.
+   */
+  ack: AckMode
+  /**
+   * Maximum age of the data that this client reads, in ms. 0: it reads from the primary. Set by
+   * READONLY, READWRITE and CLIENT MAXSTALE.
+   */
+  maxStaleMs: number
+  /**
+   * True after ASKING: this member executes the client's next command even if it does not own the
+   * slot yet.
+   */
+  asking = false
+  replyMode: ReplyMode = 'on'
+  /**
+   * True during the synchronous part of PUBLISH. If the client is subscribed to the channel itself,
+   * its message is held back so that the reply to PUBLISH is sent first.
+   */
+  publishing = false
+  /**
+   * True if the client has asked to be notified before this member stops and closes the connection
+   * (CLIENT MAINT_NOTIFICATIONS).
+   */
+  hearsMoves = false
+  protocol: 2 | 3 = 2
+  /** The cache of the selected database. `database` is its number. */
+  cache: Cache
+  database = 0
+  /** The name of the last command, such as `client|kill`. Empty before the first command. */
+  lastCommand = ''
+  /** The command whose reply is being written, for error statistics. `null` if it is unknown. */
+  answering: { readonly name: string } | null = null
+  /**
+   * True if the last error reply came from a script. Its error code then says nothing about the
+   * state of the server, because a script can return any code.
+   */
+  lastErrorIsOfScript = false
+  commands = 0
+  watches: Watch[] = []
+  /**
+   * While a WATCH command is in progress, this list holds those of its keys whose versions have not
+   * been requested from the cache yet.
+   */
+  keysToWatch: Buffer[] = []
+  /**
+   * While a WATCH command is in progress, this is the memory, in bytes, of those of its keys whose
+   * versions have not been read yet.
+   */
+  #expectedBytes = 0
+  /** The total length of all watched keys, and that of the names of all subscriptions, in bytes. */
+  #watchedBytes = 0
+  subscribedBytes = 0
+  /**
+   * The slots that this client has written to, for WAIT. They are only recorded after the client's
+   * first WAIT, because most clients never send one. `null` while they are not recorded.
+   */
+  writtenSlots: Set<number> | null = null
+  /**
+   * The cluster time, in ms, of the client's first write since its last WAIT. `null` if it has not
+   * written since then.
+   */
+  unconfirmedSince: number | null = null
+  /**
+   * Lets a client repeat a WAIT for the same writes. If no replica confirmed the writes during the
+   * last WAIT, this field has the cluster time of the first of them. The client's next write resets
+   * the field to `null`.
+   */
+  askedSince: number | null = null
+  /** `null` unless CLIENT TRACKING is on. */
+  tracking: TrackedClient | null = null
+  /** Subscribed channels and patterns, as latin1 strings. */
+  readonly channels = new Set<string>()
+  readonly shardChannels = new Set<string>()
+  readonly patterns = new Set<string>()
+  /** Wraps the callbacks of commands, so that an exception in one closes only this connection. */
+  readonly barrier = new FaultBarrier((error) => this.control.fail(error))
+  #guardedCache: Cache | null = null
+  #guardedClock: Clock | null = null
+
+  constructor(options: {
+    readonly id: number
+    /** Default: `resp`. */
+    readonly via?: Session['via']
+    readonly address: string
+    readonly localAddress: string
+    readonly local: boolean
+    readonly server: RespServerState
+    readonly control: SessionControl
+    readonly cache: Cache
+  }) {
+    this.id = options.id
+    this.via = options.via ?? 'resp'
+    this.address = options.address
+    this.localAddress = options.localAddress
+    this.local = options.local
+    this.server = options.server
+    this.timing = new Timing(this.server.clock)
+    this.user = options.server.access.anonymous(options.local)
+    this.control = options.control
+    this.cache = options.cache.select(0)
+    this.ack = options.cache.ack
+    this.maxStaleMs = options.cache.maxStaleMs
+    this.createdAtMs = options.server.clock.now()
+    this.lastActiveMs = this.createdAtMs
+  }
+
+  /**
+   * The session's cache, wrapped so that an exception in a callback closes only this connection.
+   * The wrapper has a cost, so commands on hot paths do not use it.
+   */
+  get guardedCache(): Cache {
+    this.#guardedCache ??= this.barrier.cache(this.cache)
+    return this.#guardedCache
+  }
+
+  /**
+   * How stale the result of the next read may be, in ms. It is 0 after WATCH, because the client
+   * will base a write on the value. It is also 0 with CLIENT TRACKING, because the client will
+   * cache the value until the key changes again.
+   */
+  get readStaleMs(): number {
+    return this.watches.length > 0 || this.tracking !== null ? 0 : this.maxStaleMs
+  }
+
+  /**
+   * The server's clock, wrapped so that an exception in a timer callback closes only this
+   * connection.
+   */
+  get clock(): Clock {
+    this.#guardedClock ??= this.barrier.clock(this.server.clock)
+    return this.#guardedClock
+  }
+
+  /** Identifies the client in the log of logins and refusals. */
+  get client(): LoggedClient {
+    return { protocol: this.via, address: this.address }
+  }
+
+  countError(text: string, isOfScript: boolean): void {
+    this.lastErrorIsOfScript = isOfScript
+    this.server.errorStats.count(text, this.answering?.name)
+    this.reportRefusal(this.answering, text, isOfScript ? 'script' : 'command')
+  }
+
+  reportRefusal(command: Session['answering'], text: string, source: ErrorSource): void {
+    this.server.trace.requests.refusals.add({
+      ...describeRefusal(command?.name ?? '', text, source),
+      protocol: this.via,
+      clientAddress: this.address,
+      clientName: this.name || this.libName,
+    })
+  }
+
+  logIn(user: User): void {
+    this.user = user
+    this.loggedIn = true
+  }
+
+  logOut(): void {
+    this.user = this.server.access.anonymous(this.local)
+    this.loggedIn = false
+  }
+
+  /**
+   * Looks up the session's user again after the ACL users have changed. Returns false if the
+   * connection must be closed, because the user no longer exists or is no longer allowed one of its
+   * subscriptions.
+   */
+  renewUser(): boolean {
+    const { access, trace } = this.server
+    const user = this.loggedIn && this.user !== null ? access.user(this.user.name) : access.anonymous(this.local)
+    this.user = user
+    if (user === null) return !this.loggedIn && this.subscriptions === 0 && !trace.isMonitor(this)
+    const bytes = (name: string): Buffer => Buffer.from(name, 'latin1')
+    return (
+      [...this.channels, ...this.shardChannels].every((channel) => user.mayUseChannel(bytes(channel))) &&
+      [...this.patterns].every((pattern) => user.mayUsePattern(bytes(pattern))) &&
+      (!trace.isMonitor(this) || user.mayRun('monitor'))
+    )
+  }
+
+  select(database: number): void {
+    this.cache = this.cache.select(database)
+    this.#guardedCache = null
+    this.database = database
+  }
+
+  /**
+   * Records the time of the client's first write since its last WAIT, so that the next WAIT knows
+   * which writes to confirm. Call this before each write starts.
+   */
+  writes(cache: Pick<Cache, 'cluster'>): void {
+    if (this.unconfirmedSince !== null) return
+    this.unconfirmedSince = cache.cluster.cachedNowMs
+    this.askedSince = null
+  }
+
+  /**
+   * Sends the maintenance notification MOVING, as Redis does, if this member is stopping and the
+   * client has asked to be notified. The notification states in how many seconds the connection
+   * will be closed. After half of that time, the client opens a new connection and lets its
+   * commands on the old one finish, so that the close interrupts no request.
+   */
+  tellOfStop(): void {
+    const { closesAtMs, clock } = this.server
+    if (!this.hearsMoves || closesAtMs === null) return
+    const seconds = Math.max(0, Math.floor((closesAtMs - clock.now()) / 1000))
+    this.control.send((reply) => {
+      // Send a push message even in RESP2: the client would mistake an array for the reply to a
+      // command.
+      reply.protocol = 3
+      reply.push(4)
+      reply.protocol = this.protocol
+      reply.text('MOVING')
+      reply.integer(1)
+      reply.integer(seconds)
+      reply.nil()
+    })
+  }
+
+  /**
+   * Stores the keys of a WATCH command whose versions still have to be read. Their memory is
+   * charged to the client (`heldBytes`) in the meantime.
+   */
+  expectWatches(keys: Buffer[]): void {
+    this.keysToWatch = keys
+    this.#expectedBytes = keys.reduce((bytes, key) => bytes + NAME_BYTES + key.length, 0)
+  }
+
+  /**
+   * Adds a key with its version to the watched keys. The key must have been announced with
+   * `expectWatches`.
+   */
+  watch(watch: Watch): void {
+    if (this.watches.length === 0) this.#watchedBytes = 0
+    this.#expectedBytes -= NAME_BYTES + watch.key.length
+    this.#watchedBytes += watch.key.length
+    this.watches.push(watch)
+  }
+
+  /** The memory of subscriptions, tracked prefixes and watched keys. O(1). */
+  get heldBytes(): number {
+    const names = this.subscriptions + this.watches.length + (this.tracking?.prefixes.size ?? 0)
+    if (names === 0) return this.#expectedBytes
+    const watchedBytes = this.watches.length === 0 ? 0 : this.#watchedBytes
+    return names * NAME_BYTES + this.subscribedBytes + watchedBytes + this.#expectedBytes
+  }
+
+  get subscriptions(): number {
+    return this.channels.size + this.shardChannels.size + this.patterns.size
+  }
+}

@@ -1,0 +1,22 @@
+/**
+ * Arguments that are patterns or names of channels. Their length is limited like that of keys,
+ * which bounds the cost of matching them.
+ */
+import type { Limits } from '../../../cache/cache.ts'
+import type { Arguments } from '../../arguments.ts'
+import { ReplyError } from '../../reply-error.ts'
+
+/**
+ * Returns a view of the glob pattern in argument `i`. A pattern may be twice as long as a key, so
+ * that every character of a key can be escaped.
+ */
+export function patternArgument(args: Arguments, i: number, { maxKeyBytes }: Pick<Limits, 'maxKeyBytes'>): Buffer {
+  if (args.length(i) > 2 * maxKeyBytes)
+    throw new ReplyError(`ERR pattern is too long, the limit is ${2 * maxKeyBytes} bytes`)
+  return args.bytes(i)
+}
+
+/** Throws `ReplyError` if the name of the channel in argument `i` is too long. */
+export function checkChannel(args: Arguments, i: number, { maxKeyBytes }: Limits): void {
+  if (args.length(i) > maxKeyBytes) throw new ReplyError(`ERR channel is too long, the limit is ${maxKeyBytes} bytes`)
+}

@@ -1,0 +1,306 @@
+/**
+ * User cache: the cache as one user may use it, for HTTP, gRPC and the text protocol. Operations on
+ * keys that the user may not use fail, and scans omit keys that the user may not read. Collections
+ * are returned as JSON. The RESP server checks keys itself, because its commands have several keys.
+ */
+
+import type { AccessControl, User } from '../access/index.ts'
+import type {
+  Cache,
+  DatabaseSize,
+  FlushResult,
+  KeyGroup,
+  Scan,
+  ScanPage,
+  ScanQuery,
+  SetManyResult,
+  SetRequest,
+} from '../cache/cache.ts'
+import { executeListStart } from '../cache/execute/list-batch.ts'
+import { Flag, type OnOutcome, Op, type Operation, type Outcome } from '../cache/operation.ts'
+import { promised } from '../cache/promises.ts'
+import type { ResponseRoom } from '../cache/response-room.ts'
+import { showAsJson } from '../collections/index.ts'
+import type { Bytes } from '../lib/bytes.ts'
+import { CacheError, type Done, mapDone } from '../model/errors.ts'
+import type { Timing } from '../model/timing.ts'
+import { explainKey } from './explain-key.ts'
+import { FaultBarrier } from './fault-barrier.ts'
+import type { KeyExplanation } from './key-facts.ts'
+import { takePrefixShare } from './prefix-share.ts'
+import { scanWithRoom } from './scan-with-room.ts'
+
+/**
+ * The default fault barrier, which rethrows every exception. `forRequest` replaces it with a
+ * barrier that ends only the failed request.
+ */
+const NO_BARRIER = new FaultBarrier((error) => {
+  throw error
+})
+
+export class UserCache {
+  readonly user: User
+  /**
+   * The first key that the request has used. Set only in the per-request copies that `forRequest`
+   * returns.
+   */
+  firstKey: Buffer | null = null
+  /**
+   * Reserves memory for the response. Set only in the per-request copies that `forRequest` returns.
+   */
+  room: ResponseRoom | null = null
+  #timing: Timing | null = null
+  #barrier = NO_BARRIER
+  readonly #cache: Cache
+  readonly #access: AccessControl
+  readonly #denied: (reason: 'command' | 'key', object: string) => void
+
+  /**
+   * The callback `denied` is called whenever the user is refused a command or a key. It gets the
+   * name of that command or key.
+   */
+  constructor(
+    cache: Cache,
+    access: AccessControl,
+    user: User,
+    denied: (reason: 'command' | 'key', object: string) => void,
+  ) {
+    this.#cache = cache
+    this.#access = access
+    this.user = user
+    this.#denied = denied
+  }
+
+  /**
+   * Returns a copy of this cache for one request. The copy records the durations of its operations
+   * in `timing`, and wraps their callbacks in the fault barrier `barrier`.
+   */
+  forRequest(timing: Timing | null, barrier: FaultBarrier, room: ResponseRoom | null): UserCache {
+    const cache = new UserCache(this.#cache, this.#access, this.user, this.#denied)
+    cache.#timing = timing
+    cache.#barrier = barrier
+    cache.room = room
+    return cache
+  }
+
+  /**
+   * Returns a copy for another database. Throws `PERMISSION_DENIED` if that database is not 0 and
+   * the user may not run SELECT.
+   */
+  select(database: number): UserCache {
+    if (database !== 0) this.#require('select')
+    const cache = new UserCache(this.#cache.select(database), this.#access, this.user, this.#denied)
+    return cache.forRequest(this.#timing, this.#barrier, this.room)
+  }
+
+  /**
+   * The number of keys in each database. Empty unless the user may read all keys and run SELECT.
+   */
+  async sizes(): Promise<number[]> {
+    if (!this.user.readsAllKeys || !this.user.mayRun('select')) return []
+    const sizes = await promised<readonly DatabaseSize[]>((done) => this.#cache.cluster.sizes(done))
+    return sizes.map(({ keys }) => keys)
+  }
+
+  /**
+   * The fault barrier of the request, which catches exceptions in callbacks. This cache wraps the
+   * callbacks that are passed to it. Callers must wrap their other callbacks themselves.
+   */
+  get barrier(): FaultBarrier {
+    return this.#barrier
+  }
+
+  get database(): number {
+    return this.#cache.database
+  }
+
+  /** The default acknowledgement mode of writes, if the client specifies none. */
+  get ack(): Cache['ack'] {
+    return this.#cache.ack
+  }
+
+  /** How stale a replica may be to answer a read, if the client specifies no limit. */
+  get maxStaleMs(): number {
+    return this.#cache.maxStaleMs
+  }
+
+  execute(operation: Operation, done: Done<Outcome>): void {
+    const { code, key, keyStart, keyEnd } = operation
+    if (this.#timing !== null) {
+      operation.timing = this.#timing
+      this.firstKey ??= keyEnd - keyStart === key.length ? key : key.subarray(keyStart, keyEnd)
+    }
+    const allowed =
+      (code === Op.Get || this.user.mayWrite(key, keyStart, keyEnd)) &&
+      ((code !== Op.Get && code !== Op.Increment) || this.user.mayRead(key, keyStart, keyEnd))
+    if (!allowed) {
+      done(this.#refuse(key, keyStart, keyEnd), null)
+      return
+    }
+    operation.setRoom(this.room)
+    if (code === Op.Get) operation.flags |= Flag.AnyType
+    const showsValue = code === Op.Get && (operation.flags & Flag.NoValue) === 0
+    this.#cache.execute(operation, Delivery.to(done, this.#barrier, showsValue))
+  }
+
+  /** Throws `PERMISSION_DENIED` unless the user may take the lease of a key. */
+  checkLease(key: Buffer): void {
+    this.#require('getlease')
+    if (!this.user.mayRead(key) || !this.user.mayWrite(key)) throw this.#refuse(key, 0, key.length)
+    // The request may wait for another client's lease, so it must not count as a slow request.
+    if (this.#timing !== null) this.#timing.isBlocking = true
+  }
+
+  /**
+   * Whether `execute` would run this operation after the earlier, unanswered operations on its
+   * slot.
+   */
+  keepsOrder(operation: Operation): boolean {
+    return this.#cache.keepsOrder(operation)
+  }
+
+  /**
+   * Fast path for reading a list of keys: reads keys from the start of the list, for as long as the
+   * user may read them and this member can answer synchronously. Returns how many keys were read.
+   * The caller reads the rest with `execute`.
+   */
+  getListStart(keys: readonly Buffer[], maxStaleMs: number, each: OnOutcome): number {
+    if (this.#timing !== null) this.firstKey ??= keys[0] ?? null
+    const prepare = (operation: Operation, key: Buffer): Operation | null => {
+      if (!this.user.mayRead(key)) return null
+      operation.reset(Op.Get).setKey(key).flags = Flag.AnyType
+      return operation
+    }
+    const shown: OnOutcome = (index, outcome) => {
+      if (outcome.entry !== null) showAsJson(outcome.entry)
+      each(index, outcome)
+    }
+    return executeListStart(this.#cache, keys, prepare, shown, maxStaleMs)
+  }
+
+  /** Writes several keys. If the user may not write one of them, nothing is written. */
+  setMany(requests: readonly SetRequest[], done: Done<SetManyResult>): void {
+    const refused = requests.find(({ key }) => !this.user.mayWrite(key))
+    if (this.#timing !== null) this.firstKey ??= requests[0]?.key ?? null
+    if (refused === undefined) this.#cache.setMany(requests, this.#barrier.around(done), this.#timing)
+    else done(this.#refuse(refused.key, 0, refused.key.length), null)
+  }
+
+  /**
+   * Scans the keys that the user may read. A scan with values throws `PERMISSION_DENIED` unless the
+   * user may run `get`. `heldBytes` returns how many bytes of earlier pages the caller has not sent
+   * yet.
+   */
+  scan(query: ScanQuery, heldBytes: () => number = () => 0): Scan {
+    if (query.values && !this.user.mayRun('get')) {
+      this.#denied('command', 'get')
+      throw new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not run 'get', which shows values`)
+    }
+    const source = { limits: this.#cache.limits, scan: () => this.#barrier.scan(this.#cache.scan(query)) }
+    const scan = this.#barrier.scan(scanWithRoom(source, query, this.room, heldBytes))
+    if (this.user.readsAllKeys && !query.values) return scan
+    const visible = (page: ScanPage): ScanPage => {
+      const entries = page.entries.filter(({ key, keyStart, keyEnd }) => this.user.mayRead(key, keyStart, keyEnd))
+      if (query.values) for (const entry of entries) showAsJson(entry)
+      return { ...page, entries }
+    }
+    return { next: (done) => scan.next(mapDone(done, visible)), close: () => scan.close() }
+  }
+
+  async explain(key: Buffer): Promise<KeyExplanation> {
+    if (!this.user.mayRead(key)) throw this.#refuse(key, 0, key.length)
+    if (this.#timing !== null) this.firstKey ??= key
+    return promised((done) => explainKey(this.#barrier.cache(this.#cache), this.database, key, done))
+  }
+
+  /** Throws `PERMISSION_DENIED` unless the user may read all keys. */
+  requireAllKeys(): void {
+    if (this.user.readsAllKeys) return
+    this.#denied('key', '*')
+    throw new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not read all keys`)
+  }
+
+  flush(done: Done<FlushResult>): void {
+    this.#cache.flush(this.#barrier.around(done))
+  }
+
+  async invalidate(group: KeyGroup): Promise<FlushResult> {
+    this.#checkGroup(group)
+    if (!('tags' in group)) takePrefixShare(this.#access, this.user, this.#cache, this.database, group)
+    return promised((done) => this.#cache.invalidate(group, done))
+  }
+
+  async count(group: KeyGroup): Promise<number> {
+    this.#checkGroup(group)
+    return promised((done) => this.#cache.count(group, done))
+  }
+
+  /**
+   * Throws unless the user may write every key that the prefix or tags in `group` could select. For
+   * tags, that means all keys, because any key can have a tag.
+   */
+  #checkGroup(group: KeyGroup): void {
+    if (!('tags' in group)) {
+      if (!this.user.mayWritePrefix(group)) throw this.#refuse(group, 0, group.length)
+    } else if (!this.user.writesAllKeys) {
+      this.#denied('key', '*')
+      const reason = `the user '${this.user.name}' may not write all keys, and any key can have a tag`
+      throw new CacheError('PERMISSION_DENIED', reason)
+    }
+  }
+
+  #require(command: string): void {
+    if (this.user.mayRun(command)) return
+    this.#denied('command', command)
+    throw new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not run '${command}'`)
+  }
+
+  #refuse(key: Bytes, start: number, end: number): CacheError {
+    this.#denied('key', Buffer.from(key.subarray(start, end)).toString())
+    return new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not use this key`)
+  }
+}
+
+const MAX_IDLE_DELIVERIES = 256
+const NOBODY: Done<Outcome> = () => {}
+
+/**
+ * Passes the outcome of one operation to the request's callback, within the request's fault
+ * barrier. Instances are pooled, so that no closure is allocated per operation.
+ */
+class Delivery {
+  static readonly #idle: Delivery[] = []
+  #done = NOBODY
+  #barrier = NO_BARRIER
+  #showsValue = false
+
+  /**
+   * Returns a callback to pass to the cache, which forwards the outcome to `done`. If `showsValue`
+   * is true, a collection in the outcome is first converted to JSON.
+   */
+  static to(done: Done<Outcome>, barrier: FaultBarrier, showsValue: boolean): Done<Outcome> {
+    const delivery = Delivery.#idle.pop() ?? new Delivery()
+    delivery.#done = done
+    delivery.#barrier = barrier
+    delivery.#showsValue = showsValue
+    return delivery.#deliver
+  }
+
+  readonly #deliver: Done<Outcome> = (error, outcome) => {
+    try {
+      if (error !== null) this.#done(error, null)
+      else {
+        if (this.#showsValue && outcome.entry !== null) showAsJson(outcome.entry)
+        this.#done(null, outcome)
+      }
+    } catch (fault) {
+      this.#barrier.fail(fault)
+    }
+    this.#done = NOBODY
+    this.#barrier = NO_BARRIER
+    if (Delivery.#idle.length < MAX_IDLE_DELIVERIES) Delivery.#idle.push(this)
+  }
+}
+
+/** One error object for all misses, because creating a stack trace costs more than the request. */
+export const KEY_NOT_FOUND = new CacheError('KEY_NOT_FOUND', 'no value is stored under the key')

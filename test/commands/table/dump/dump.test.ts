@@ -1,0 +1,70 @@
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { JackdawClient } from '../../../../src/client/index.ts'
+import { bulks, type Client, serversOf, startServer } from '../../../protocols/resp/harness.ts'
+import { clientMemory } from '../../../support/client-memory.ts'
+import { localCache } from '../../../support/local-cache.ts'
+import { PATIENT_CLIENT } from '../../../support/until.ts'
+
+const test = suite('commands: DUMP and RESTORE')
+
+const start = serversOf(test)
+
+const MAX_VALUE_BYTES = 20_000
+const VALUE = 'v'.repeat(MAX_VALUE_BYTES)
+
+function cacheWith(maxValueBytes: number): ReturnType<typeof localCache>['cache'] {
+  return localCache({ limits: { maxKeyBytes: 100, maxValueBytes } }).cache
+}
+
+/** The first line of the reply. */
+function ask(client: Client, ...words: string[]): Promise<string> {
+  client.send(bulks(...words))
+  return client.readTo('\r\n')
+}
+
+async function dump(client: Client, key: string): Promise<string> {
+  client.send(bulks('DUMP', key) + bulks('PING'))
+  await client.readTo('\r\n')
+  return (await client.readTo('\r\n+PONG\r\n')).slice(0, -'\r\n+PONG\r\n'.length)
+}
+
+test('a value of maxValueBytes is restored from its dump, also by the client for Node.js', async () => {
+  const { port } = await start({ cache: cacheWith(MAX_VALUE_BYTES) })
+  const client = new JackdawClient({ addresses: [`127.0.0.1:${port}`], ...PATIENT_CLIENT })
+  try {
+    await client.set('a', VALUE)
+    await client.command(['RESTORE', 'b', 0, (await client.command(['DUMP', 'a'])) as Buffer])
+    assert.ok((await client.getText('b')) === VALUE)
+  } finally {
+    await client.close()
+  }
+})
+
+test('a collection may be larger than maxValueBytes, but a restored string or item may not', async () => {
+  const source = await startServer({ cache: cacheWith(MAX_VALUE_BYTES + 1) })
+  try {
+    const from = await source.client()
+    const to = await (await start({ cache: cacheWith(MAX_VALUE_BYTES) })).client()
+    for (let i = 0; i < 3; i++) await ask(from, 'RPUSH', 'list', VALUE.slice(10))
+    assert.is(await ask(to, 'restore', 'list', '0', await dump(from, 'list')), '+OK\r\n')
+    await ask(from, 'SET', 'string', `${VALUE}v`)
+    assert.match(await ask(to, 'RESTORE', 'k', '0', await dump(from, 'string')), 'over the limit of maxValueBytes')
+    const strict = await startServer({ cache: cacheWith(MAX_VALUE_BYTES - 11) })
+    const refusal = await ask(await strict.client(), 'RESTORE', 'k', '0', await dump(from, 'list'))
+    await strict.close()
+    assert.match(refusal, 'an item has 19990 bytes')
+    assert.is(await ask(to, 'EXISTS', 'k'), ':0\r\n')
+  } finally {
+    await source.close()
+  }
+})
+
+test('a payload that the memory of a connection cannot hold is refused by its length', async () => {
+  const memory = clientMemory({ connectionBytes: 100_000 })
+  const client = await (await start({ cache: cacheWith(MAX_VALUE_BYTES), clientMemory: memory })).client()
+  assert.match(await ask(client, 'RESTORE', 'k', '0', 'p'.repeat(200_000)), 'the payload has 200000 bytes')
+  assert.is(await ask(client, 'PING'), '+PONG\r\n')
+})
+
+test.run()

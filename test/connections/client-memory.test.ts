@@ -1,0 +1,379 @@
+/** The limits of client memory, alone and in each protocol server with many incomplete requests. */
+import { connect as connectHttp2 } from 'node:http2'
+import { connect, type Socket } from 'node:net'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { type ClientAccount, ClientMemory, type MemoryClient } from '../../src/connections/client-memory.ts'
+import { SystemClock } from '../../src/lib/clock.ts'
+import { SILENT } from '../../src/lib/logger.ts'
+import { GrpcServer } from '../../src/protocols/grpc/index.ts'
+import { TextServer } from '../../src/protocols/text/index.ts'
+import { httpServer } from '../protocols/http/harness.ts'
+import { accessWith } from '../support/access.ts'
+import { clientMemory } from '../support/client-memory.ts'
+import { FakeClock } from '../support/fake-clock.ts'
+import { localCache } from '../support/local-cache.ts'
+import { respClient } from '../support/resp-server.ts'
+import { until } from '../support/until.ts'
+
+const test = suite('client memory')
+
+/** Closed after each test. */
+const open: { close(graceMs: number): Promise<void> }[] = []
+
+test.after.each(async () => {
+  for (const server of open.splice(0)) await server.close(0)
+})
+
+class FakeClient implements MemoryClient {
+  readonly description: string
+  readonly account: ClientAccount
+  held = false
+  readonly #log: string[]
+
+  constructor(description: string, memory: ClientMemory, log: string[]) {
+    this.description = description
+    this.account = memory.open(this)
+    this.#log = log
+  }
+
+  evict(): void {
+    this.#log.push(this.description)
+  }
+
+  measureOutput(): number {
+    return 0
+  }
+
+  holdInput(held: boolean): void {
+    this.held = held
+  }
+}
+
+test('input and output count together, and the largest connections are closed, the earliest one first', () => {
+  const memory = clientMemory({ totalBytes: 100 })
+  const evicted: string[] = []
+  const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((name) => new FakeClient(name, memory, evicted).account) as [
+    ClientAccount,
+    ClientAccount,
+    ClientAccount,
+    ClientAccount,
+  ]
+  a.update(10, 20)
+  b.update(30, 0)
+  c.update(0, 40)
+  assert.equal([evicted, memory.inputBytes, memory.outputBytes], [[], 40, 60])
+  d.update(1, 0)
+  assert.equal([evicted, memory.inputBytes, memory.outputBytes], [['c'], 41, 20])
+  d.update(30, 0)
+  d.update(30, 70)
+  assert.equal([evicted, memory.inputBytes, memory.outputBytes], [['c', 'd'], 40, 20])
+  c.update(41, 0)
+  assert.equal([evicted, memory.evictedTotal], [['c', 'd', 'c'], 3])
+  a.update(0, 0)
+  b.update(0, 0)
+  assert.equal([memory.inputBytes, memory.outputBytes], [0, 0])
+})
+
+test('a connection over its own limit is closed, even if the total is below its limit', () => {
+  const lines: string[] = []
+  const logger = {
+    ...SILENT,
+    warn: (fields: object, message: string) => lines.push(`${JSON.stringify(fields)} ${message}`),
+  }
+  const memory = new ClientMemory({ connectionBytes: 50, totalBytes: 100 }, new SystemClock(), logger)
+  const evicted: string[] = []
+  const { account } = new FakeClient('resp 10.0.0.7:1', memory, evicted)
+  account.update(20, 30)
+  assert.equal(evicted, [])
+  account.update(21, 30)
+  assert.equal([evicted, memory.evictedTotal, memory.inputBytes], [['resp 10.0.0.7:1'], 1, 0])
+  assert.equal(lines, [
+    '{"client":"resp 10.0.0.7:1","inputBytes":21,"outputBytes":30,"stateBytes":0} closing a client: this connection uses more than 50 bytes',
+  ])
+})
+
+test('above a quarter of the total limit, connections are paused in turn, but never the one with the oldest input, and for a limited time', () => {
+  const clock = new FakeClock()
+  const memory = clientMemory({ totalBytes: 2000 }, clock)
+  const clients = ['a', 'b', 'c', 'd', 'e'].map((name) => new FakeClient(name, memory, []))
+  const [a, b, c, d, e] = clients.map(({ account }) => account) as [
+    ClientAccount,
+    ClientAccount,
+    ClientAccount,
+    ClientAccount,
+    ClientAccount,
+  ]
+  const held = (): string => clients.map((client) => (client.held ? client.description : '')).join('')
+  a.update(200, 0)
+  b.update(200, 0)
+  c.update(100, 0)
+  assert.is(held(), '')
+  a.update(300, 0)
+  c.update(110, 0)
+  b.update(210, 0)
+  d.update(50, 0)
+  assert.is(held(), 'bcd', 'all but the oldest')
+  // This is less than `c`, the first paused connection, holds.
+  a.update(200, 0)
+  assert.is(held(), 'bcd')
+  a.update(0, 0)
+  assert.is(held(), 'bd', 'c resumes when a has been executed')
+  c.update(400, 0)
+  assert.is(held(), 'bd', 'c is not paused again')
+  clock.advance(99)
+  assert.is(held(), 'bd')
+  clock.advance(1)
+  assert.is(held(), 'd', 'b resumes although c has stalled')
+  e.update(30, 0)
+  b.update(0, 0)
+  assert.is(held(), 'e')
+  e.update(0, 0)
+  assert.is(held(), '', 'a connection without input is not paused')
+  d.update(51, 0)
+  clock.advance(1000)
+  assert.is(clock.pending, 0)
+})
+
+const MIB = 1024 * 1024
+/** The memory of eight clients with half a request each, in addition to the small ones. */
+const LIMIT = 8 * MIB
+const HALF = Buffer.alloc(MIB - 64 * 1024, 'x')
+const CLIENTS = 40
+
+class Client {
+  readonly socket: Socket
+  received = ''
+  closed = false
+
+  constructor(port: number) {
+    this.socket = connect(port, '127.0.0.1')
+    this.socket.setEncoding('latin1').on('data', (text: string) => {
+      this.received += text
+    })
+    this.socket.on('error', () => {})
+    this.socket.on('close', () => {
+      this.closed = true
+    })
+  }
+}
+
+/**
+ * Opens clients that send half a request each. Checks that the limit holds, that other clients are
+ * served, and that all memory is released at the end.
+ */
+async function flood(
+  port: number,
+  memory: ClientMemory,
+  half: readonly (string | Buffer)[],
+  refused: (client: Client) => boolean,
+  small: string,
+  answered: RegExp,
+): Promise<void> {
+  const clients = Array.from({ length: CLIENTS }, () => new Client(port))
+  try {
+    let most = 0
+    for (const { socket } of clients) for (const piece of half) socket.write(piece)
+    await until(() => {
+      most = Math.max(most, memory.inputBytes)
+      return (
+        memory.evictedTotal >= CLIENTS - LIMIT / HALF.length - 1 &&
+        clients.filter(refused).length === memory.evictedTotal
+      )
+    }, 'those over the budget are refused')
+    assert.ok(most <= LIMIT, `${most} bytes held`)
+    assert.ok(memory.inputBytes > LIMIT / 4, 'the others are still there')
+    const other = new Client(port)
+    clients.push(other)
+    other.socket.write(small)
+    await until(() => answered.test(other.received), 'a small request is served meanwhile')
+    assert.is(refused(other), false)
+  } finally {
+    for (const { socket } of clients) socket.destroy()
+  }
+  await until(() => memory.inputBytes === 0, 'all is given back')
+}
+
+test('RESP: clients with half a value receive an error and are closed', async () => {
+  const memory = clientMemory({ totalBytes: LIMIT })
+  const server = respClient({ cache: localCache().cache, clientMemory: memory })
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
+  await flood(
+    port,
+    memory,
+    ['*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1048576\r\n', HALF],
+    ({ received, closed }) => closed && /^-ERR all clients use more than 8388608 bytes/.test(received),
+    'SET a b\r\n',
+    /^\+OK\r\n$/,
+  )
+})
+
+test('RESP: commands queued by MULTI count, and are released after the transaction', async () => {
+  const memory = clientMemory({ totalBytes: LIMIT })
+  const server = respClient({ cache: localCache().cache, clientMemory: memory })
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
+  const value = Buffer.concat([
+    Buffer.from(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${HALF.length}\r\n`),
+    HALF,
+    Buffer.from('\r\n'),
+  ])
+  await flood(
+    port,
+    memory,
+    ['MULTI\r\n', value],
+    ({ received, closed }) => closed && received.includes('-ERR all clients use more'),
+    'MULTI\r\nSET a b\r\nEXEC\r\n',
+    /\*1\r\n\+OK\r\n$/,
+  )
+})
+
+for (const command of ['SUBSCRIBE', 'PSUBSCRIBE', 'WATCH']) {
+  test(`RESP: the names of ${command} count for as long as they are held`, async () => {
+    const memory = clientMemory({ totalBytes: LIMIT })
+    const server = respClient({ cache: localCache().cache, clientMemory: memory })
+    open.push(server)
+    const port = await server.listen('127.0.0.1', 0)
+    const request = `${command} ${Array.from({ length: 8000 }, (_, i) => `n${i}`).join(' ')}\r\n`
+    const hold = async (end: string): Promise<Client> => {
+      const client = new Client(port)
+      client.socket.write(`${request}${end}PING last\r\n`)
+      await until(() => client.closed || client.received.includes('last'), 'the responses')
+      return client
+    }
+    const clients = [await hold('RESET\r\n'), await hold(''), await hold('')]
+    assert.is(memory.evictedTotal, 0)
+    clients.push(await hold(''))
+    assert.is(memory.evictedTotal, 1)
+    for (const { socket } of clients) socket.destroy()
+  })
+}
+
+test('RESP: a WATCH counts while it waits for other members, and ends with its connection', async () => {
+  const memory = clientMemory({ totalBytes: LIMIT })
+  const { cache } = localCache()
+  const waiting: (() => void)[] = []
+  const execute = cache.execute.bind(cache)
+  cache.execute = (operation, done) => void waiting.push(() => execute(operation, done))
+  cache.select = () => cache
+  const server = respClient({ cache, clientMemory: memory })
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
+  const clients = Array.from({ length: 3 }, () => new Client(port))
+  const names = Array.from({ length: 8000 }, (_, i) => `n${i}`)
+  for (const { socket } of clients) socket.write(`WATCH ${names.join(' ')}\r\n`)
+  await until(() => clients.some(({ closed }) => closed), 'one connection to be closed')
+  let reads = 0
+  for (; waiting.length > 0; reads++) waiting.shift()?.()
+  assert.is(Math.floor(reads / names.length), 2)
+  for (const { socket } of clients) socket.destroy()
+})
+
+test('RESP: an evicted connection frees its subscriptions before the next connection is read', async () => {
+  const memory = clientMemory({ totalBytes: LIMIT })
+  const server = respClient({ cache: localCache().cache, clientMemory: memory })
+  open.push(server)
+  const { socket } = new Client(await server.listen('127.0.0.1', 0))
+  const names = Array.from({ length: 8000 }, (_, i) => `n${i}`)
+  // A connection that waits gets no error before it is closed.
+  socket.write(`HELLO 3\r\nSUBSCRIBE ${names.join(' ')}\r\nBLPOP list 0\r\n`)
+  await until(() => server.stats().commandsTotal['blpop'] === 1, 'the commands')
+  for (let i = 0; memory.evictedTotal === 0; i++)
+    memory.open({ description: `${i}`, evict() {}, measureOutput: () => 0 }).update(0, 100_000)
+  await new Promise((resolve) => process.nextTick(resolve))
+  assert.is(server.stats().subscribers, 0)
+  socket.destroy()
+})
+
+test('HTTP: incomplete bodies are answered with 503, and nothing is written', async () => {
+  const memory = clientMemory({ totalBytes: LIMIT })
+  const { cache } = localCache()
+  const server = httpServer({ cache, clientMemory: memory, maxBodyBytes: 2 * MIB })
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
+  await flood(
+    port,
+    memory,
+    ['PUT /v1/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1048576\r\n\r\n', HALF],
+    ({ received }) => /^HTTP\/1.1 503 .*"too_much_input"/s.test(received),
+    'PUT /v1/a HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nb',
+    /^HTTP\/1.1 200 OK/,
+  )
+  cache.size((_error, keys) => assert.is(keys, 1))
+})
+
+test('HTTP: a client that received this error may reuse the connection after its body has arrived', async () => {
+  const memory = clientMemory({ totalBytes: MIB })
+  const { cache } = localCache()
+  const server = httpServer({ cache, clientMemory: memory, maxBodyBytes: 4 * MIB })
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
+  const client = new Client(port)
+  const body = Buffer.alloc(2 * MIB, 'x')
+  client.socket.write(`PUT /v1/k HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n\r\n`)
+  client.socket.write(body)
+  client.socket.write('GET /live HTTP/1.1\r\nHost: x\r\n\r\n')
+  await until(() => /^HTTP\/1.1 503 .*HTTP\/1.1 200 OK.*OK$/s.test(client.received), 'both are answered')
+  cache.size((_error, keys) => assert.is(keys, 0))
+  client.socket.destroy()
+})
+
+test('text: clients with incomplete lines receive an error and are closed', async () => {
+  const memory = clientMemory({ totalBytes: LIMIT })
+  const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 100 }
+  const server = new TextServer({
+    access: accessWith(),
+    ...options,
+    cache: localCache().cache,
+    idleTimeoutMs: 0,
+    clientMemory: memory,
+  })
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
+  await flood(
+    port,
+    memory,
+    ['SET k ', HALF],
+    ({ received }) => /^ERROR: All clients use more than/.test(received),
+    'SET a b\n',
+    /^OK\n$/,
+  )
+})
+
+test('gRPC: connections with incomplete messages are closed', async () => {
+  const memory = clientMemory({ totalBytes: LIMIT })
+  const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 100, ready: () => true }
+  const server = new GrpcServer({
+    access: accessWith(),
+    ...options,
+    cache: localCache().cache,
+    idleTimeoutMs: 0,
+    clientMemory: memory,
+  })
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
+  const sessions = Array.from({ length: CLIENTS }, () => connectHttp2(`http://127.0.0.1:${port}`))
+  for (const session of sessions) {
+    session.on('error', () => {})
+    const stream = session.request({
+      ':method': 'POST',
+      ':path': '/jackdaw.cache.v1.Cache/Set',
+      'content-type': 'application/grpc',
+      te: 'trailers',
+    })
+    stream.on('error', () => {})
+    stream.write(Buffer.from([0, 0, 0x10, 0, 0]))
+    stream.write(HALF)
+  }
+  await until(
+    () => sessions.filter(({ destroyed }) => destroyed).length >= CLIENTS - LIMIT / HALF.length - 1,
+    'those over it are closed',
+  )
+  await until(() => memory.inputBytes <= LIMIT, 'the budget holds')
+  assert.ok(sessions.some(({ destroyed }) => !destroyed))
+  for (const session of sessions) session.destroy()
+  await until(() => memory.inputBytes === 0, 'all is given back')
+})
+
+test.run()

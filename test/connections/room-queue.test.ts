@@ -1,0 +1,161 @@
+/** Who gets room for a large response, and who is closed, on a clock that the tests step. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { UNKNOWN_BYTES } from '../../src/cache/response-room.ts'
+import type { ClientAccount, MemoryClient } from '../../src/connections/client-memory.ts'
+import type { Room } from '../../src/connections/room-queue.ts'
+import { clientMemory } from '../support/client-memory.ts'
+import { FakeClock } from '../support/fake-clock.ts'
+
+const test = suite('room queue')
+
+const MIB = 1024 * 1024
+
+interface Client extends MemoryClient {
+  readonly account: ClientAccount
+  /** Waits for room for `askedBytes`, and then writes a response. */
+  ask(bytes: number, askedBytes?: number, room?: Room): void
+  read(bytes?: number): void
+}
+
+/** Clients with a budget of 10 MiB. `events` returns what has happened since its last call. */
+function scene() {
+  const clock = new FakeClock()
+  const memory = clientMemory({ connectionBytes: 10 * MIB, totalBytes: 10 * MIB }, clock)
+  const log: string[] = []
+  const client = (description: string): Client => {
+    let sentBytes = 0
+    const setOutput = (bytes: number): void => account.update(0, bytes, 0, bytes)
+    const parts = {
+      description,
+      evict: () => {
+        log.push(`${description} closed`)
+        account.close()
+      },
+      measureOutput: () => sentBytes,
+      ask: (bytes: number, askedBytes = bytes, room = account.newRoom()) =>
+        room.wait(askedBytes, (error) => {
+          log.push(error === null ? description : `${description} ${error.code}`)
+          if (error === null) setOutput(account.outputBytes + bytes)
+          room.release()
+        }),
+      read: (bytes = account.outputBytes) => {
+        sentBytes += bytes
+        setOutput(account.outputBytes - bytes)
+      },
+    }
+    const account: ClientAccount = memory.open(parts)
+    return { ...parts, account }
+  }
+  const events = (ms = 1): string => {
+    clock.advance(ms)
+    return log.splice(0).join(', ')
+  }
+  return { a: client('a'), b: client('b'), c: client('c'), d: client('d'), events, memory }
+}
+
+test('large responses wait in order until they fit, and small ones do not wait', () => {
+  const { a, b, c, d, events, memory } = scene()
+  a.ask(6 * MIB)
+  b.ask(6 * MIB)
+  c.ask(MIB)
+  d.ask(1000)
+  assert.is(events(), 'a, d')
+  a.read(MIB)
+  assert.is(events(), '')
+  a.read()
+  assert.is(events(), 'b, c')
+  assert.is(memory.rooms.reservedBytes, 0)
+})
+
+test('one response at a time exceeds the budget, and others use the budget meanwhile', () => {
+  const { a, b, c, events } = scene()
+  a.ask(40 * MIB)
+  b.ask(40 * MIB)
+  c.ask(5 * MIB)
+  assert.is(events(), 'a, c')
+  a.read(39 * MIB)
+  assert.is(events(), '')
+  a.read()
+  assert.is(events(), 'b')
+})
+
+test('requests of unknown size pass a full budget, until one leaves a large response', () => {
+  const { a, b, c, d, events } = scene()
+  a.ask(10 * MIB, UNKNOWN_BYTES)
+  b.ask(100, UNKNOWN_BYTES)
+  c.ask(MIB, UNKNOWN_BYTES)
+  d.ask(100, UNKNOWN_BYTES)
+  assert.is(events(), 'a, b, c')
+  c.read()
+  assert.is(events(), 'd')
+})
+
+test('a request gets its turn although input fills the budget', () => {
+  const { a, b, events } = scene()
+  a.account.update(0, 0, 9 * MIB)
+  b.ask(5 * MIB)
+  assert.is(events(), 'b')
+})
+
+test('a response behind an earlier one leaves the overdraft to it', () => {
+  const { a, events } = scene()
+  const later = a.account.newRoom()
+  later.isBehind = true
+  a.ask(20 * MIB, 20 * MIB, later)
+  assert.is(events(), '')
+  later.isBehind = false
+  assert.is(events(), 'a')
+})
+
+test('a client that does not read is closed only while another one waits', () => {
+  const { a, b, c, events } = scene()
+  a.ask(4 * MIB)
+  b.ask(4 * MIB)
+  a.ask(4 * MIB)
+  b.read()
+  assert.is(events(), 'a, b, a')
+  a.ask(4 * MIB)
+  assert.is(events(60_000), '')
+  c.ask(4 * MIB)
+  assert.is(events(3900), '')
+  assert.is(events(1200), 'a closed, a TRY_AGAIN, c')
+})
+
+test('a slow reader stays, and a subscriber that lags is closed', () => {
+  const { a, b, c, events } = scene()
+  a.ask(6 * MIB)
+  b.ask(6 * MIB)
+  const seen = [events()]
+  for (let second = 0; second < 20; second++) {
+    a.read(100_000)
+    if (!c.account.isClosed) {
+      c.account.update(0, 2 * MIB)
+      c.read(100_000)
+      c.account.update(0, 2 * MIB)
+    }
+    seen.push(events(1000))
+  }
+  assert.equal(seen.filter(Boolean), ['a', 'c closed'])
+})
+
+test('a response over the limit is refused, and a closed connection gives up its room', () => {
+  const { a, b, c, events, memory } = scene()
+  a.ask(65 * MIB)
+  assert.ok(b.account.newRoom().take(40 * MIB))
+  c.ask(40 * MIB)
+  assert.is(events(), 'a RESPONSE_TOO_LARGE')
+  b.account.close()
+  assert.is(events(), 'c')
+  assert.is(memory.rooms.reservedBytes, 0)
+})
+
+test('an unread response that turned out larger than the budget does not slow down other clients', () => {
+  const { a, b, events } = scene()
+  a.ask(12 * MIB, UNKNOWN_BYTES)
+  assert.ok(b.account.hasRoom)
+  b.ask(6 * MIB)
+  assert.is(events(), 'a, b')
+})
+
+test.run()
