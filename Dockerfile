@@ -4,12 +4,15 @@
 FROM node:26.10.0-trixie-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json tsconfig.json ./
+COPY packages/client/package.json packages/client/
+COPY packages/console/package.json packages/console/
 # No install scripts, because the package `node` would download another copy of Node.
 RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY scripts/bundle.ts scripts/
 COPY proto proto
+COPY packages packages
 COPY src src
-RUN node scripts/bundle.ts
+RUN node packages/console/build.ts && node scripts/bundle.ts
 
 FROM node:26.10.0-trixie-slim
 LABEL org.opencontainers.image.title="Jackdaw" \

@@ -5,7 +5,7 @@
  * two clients take turns. Then one client writes, and the other one reads until it has the value.
  */
 import { setImmediate } from 'node:timers/promises'
-import { JackdawClient } from '../src/client/index.ts'
+import { JackdawClient } from '../packages/client/src/index.ts'
 import { Processes } from '../test/support/processes.ts'
 import { printTable } from './report.ts'
 

@@ -60,5 +60,5 @@ for (const name of ['lua.wasm', 'NOTICE']) cpSync(`${root}/src/scripting/lua/${n
 const swaggerUi = `${root}/node_modules/@fastify/swagger-ui/static`
 for (const name of ['swagger-ui-bundle.js', 'swagger-ui.css', 'favicon-32x32.png'])
   cpSync(`${swaggerUi}/${name}`, `${dist}/swagger-ui/${name}`)
-cpSync(`${root}/src/console/dist`, `${dist}/console`, { recursive: true })
+cpSync(`${root}/packages/console/dist`, `${dist}/console`, { recursive: true })
 if (warnings.length > 0) process.exitCode = 1

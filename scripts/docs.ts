@@ -21,7 +21,7 @@ const GENERATED = 'This page is generated'
 
 const URL_WITH_SCHEME = /^[a-z][a-z+.-]*:/i
 const SOURCE_FILE = /^[\w.][\w./-]*\.(?:ts|tsx|mjs|proto|sh|wasm|md)$/
-const SOURCE_FOLDER = /^(?:(?:src|test|bench|scripts|charts|examples|proto)\/[\w./-]*|(?:[\w-]+\/)+)$/
+const SOURCE_FOLDER = /^(?:(?:src|packages|test|bench|scripts|charts|examples|proto)\/[\w./-]*|(?:[\w-]+\/)+)$/
 /** Not after a slash, which would make it a part of a URL or an HTTP route. */
 const PAGE_PATH = /(?<![\w/])docs\/[\w./#-]*\w/g
 
@@ -97,8 +97,8 @@ function withFolders(path: string): string[] {
 }
 
 if (import.meta.main) {
-  const entries = globSync(['*', '{.ci,bench,bin,charts,docs,examples,lint,proto,scripts,src,test}/**'], {
-    exclude: ['**/node_modules', 'src/client/dist'],
+  const entries = globSync(['*', '{.ci,bench,bin,charts,docs,examples,lint,packages,proto,scripts,src,test}/**'], {
+    exclude: ['**/node_modules', 'packages/*/dist'],
     withFileTypes: true,
   })
   const paths = entries

@@ -1,12 +1,12 @@
 /**
- * `npm run check` part: every import in `src/` is allowed by the table below. The table is the
- * architecture: a folder imports only folders that stand below it, and the packages of its row.
+ * `npm run check` part: the table below allows every import in `src/` and `packages/`. The table is
+ * the architecture: a part imports only parts that stand below it, and the npm packages of its row.
  * Node's own modules are always allowed. Biome finds cycles between files.
  */
 import { globSync, readFileSync } from 'node:fs'
-import { dirname, join, relative, sep } from 'node:path'
+import { dirname, join, normalize, sep } from 'node:path'
 
-/** For each part of `src/`: the parts and the packages or scopes (`npm:`) that it may import. */
+/** For each part: the parts and the npm packages or scopes (`npm:`) that it may import. */
 const ALLOWED: Readonly<Record<string, string>> = {
   cli: 'main.ts client observability rdb model lib npm:commander npm:cli-progress',
   'main.ts': 'server observability config lib',
@@ -39,13 +39,14 @@ const ALLOWED: Readonly<Record<string, string>> = {
 
 const IMPORT = /^(?:import|export|\})(?:[^'\n]* from)? '([^']+)'|\bimport\('([^']+)'\)/gm
 
-const partOf = (path: string): string => relative('src', path).split(sep)[0] ?? ''
+/** A part is a file or folder directly in `src/` or `packages/`. */
+const partOf = (path: string): string => normalize(path).split(sep)[1] ?? ''
 
 /** Returns a message for each import of the file at `path` that the table does not allow. */
 export function forbiddenImports(path: string, source: string): string[] {
   const part = partOf(path)
   const allowed = ALLOWED[part]?.split(' ')
-  if (allowed === undefined) return [`${path}: src/${part} has no row in scripts/imports.ts`]
+  if (allowed === undefined) return [`${path}: ${part} has no row in scripts/imports.ts`]
   return [...source.matchAll(IMPORT)].flatMap(([, fixed, dynamic]) => {
     const specifier = fixed ?? dynamic ?? ''
     if (specifier.startsWith('node:') || specifier.endsWith('/package.json')) return []
@@ -56,7 +57,7 @@ export function forbiddenImports(path: string, source: string): string[] {
 }
 
 if (import.meta.main) {
-  const files = globSync('src/**/*.{ts,tsx}').filter((path) => !/[/\\](?:dist|node_modules)[/\\]/.test(path))
+  const files = globSync('{src,packages/*/src}/**/*.{ts,tsx}')
   const messages = files.flatMap((path) => forbiddenImports(path, readFileSync(path, 'utf8')))
   for (const message of messages) console.error(message)
   process.exitCode = messages.length === 0 ? 0 : 1

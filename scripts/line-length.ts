@@ -6,8 +6,8 @@
 import { globSync, readFileSync } from 'node:fs'
 
 const MAX_COLUMNS = 100
-const DOCUMENTS = ['*.md', 'docs/**/*.md', 'charts/**/*.md', 'src/client/*.md']
-const SOURCES = ['src/**/*.{ts,tsx}', 'test/**/*.ts', 'bench/**/*.ts', 'scripts/**/*.ts']
+const DOCUMENTS = ['*.md', 'docs/**/*.md', 'charts/**/*.md', 'packages/client/*.md']
+const SOURCES = ['{src,packages}/**/*.{ts,tsx}', 'test/**/*.ts', 'bench/**/*.ts', 'scripts/**/*.ts']
 const isGenerated = (path: string): boolean => path.includes('node_modules') || path.includes('/dist/')
 
 let found = 0

@@ -20,7 +20,7 @@ expect() {
   grep --quiet --line-regexp --fixed-strings -- "$2" "$1" || { echo "$1 has no line '$2'" >&2 && exit 1; }
 }
 expect package.json "  \"version\": \"$version\","
-expect src/client/package.json "  \"version\": \"$version\","
+expect packages/client/package.json "  \"version\": \"$version\","
 expect charts/jackdaw/Chart.yaml "version: $version"
 expect charts/jackdaw/Chart.yaml "appVersion: $version"
 latest_date=$(grep --max-count=1 --only-matching --extended-regexp '[0-9]{4}-[0-9]{2}-[0-9]{2}$' CHANGELOG.md || echo YYYY-MM-DD)
@@ -44,4 +44,4 @@ helm template "$work/jackdaw" >"$work/manifest"
 grep --quiet --fixed-strings "$image:$version" "$work/manifest" || { echo "the chart does not use $image:$version" >&2 && exit 1; }
 helm package "$work/jackdaw" --destination "$folder"
 
-PATH=$PWD/node_modules/.bin:$PATH npm pack ./src/client --pack-destination "$folder"
+PATH=$PWD/node_modules/.bin:$PATH npm pack ./packages/client --pack-destination "$folder"

@@ -8,7 +8,7 @@ if (Number.parseInt(process.versions.node, 10) < NEEDED) {
   console.error(
     `Jackdaw needs Node.js ${NEEDED}, and this is ${process.versions.node}.\n` +
       '`npm ci` installs it for this project, unless npm runs no install scripts. In that case, run:\n\n' +
-      '    npm rebuild node --ignore-scripts=false\n',
+      '    npm ci --ignore-scripts=false\n',
   )
   process.exit(1)
 }

@@ -4,7 +4,7 @@
  * of a server, run several of them on other machines.
  */
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
-import { type JackdawClient, JackdawError } from '../client/index.ts'
+import { type JackdawClient, JackdawError } from '../../packages/client/src/index.ts'
 import { SeededRandom } from '../lib/random.ts'
 import { errorCodeOf } from './exit-code.ts'
 

@@ -4,7 +4,7 @@
  * why it is gone.
  */
 
-import { ProtocolError } from '../client/index.ts'
+import { ProtocolError } from '../../packages/client/src/index.ts'
 import { EXIT, type ExitCode } from './exit-code.ts'
 import { clientCommand, databaseCommand, type Session, type Shell, withClient } from './session.ts'
 import { table } from './table.ts'

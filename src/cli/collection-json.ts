@@ -1,5 +1,5 @@
 /** Reads a collection with one command, in the JSON form of HTTP (see `collections/json.ts`). */
-import { type JackdawClient, ServerError } from '../client/index.ts'
+import { type JackdawClient, ServerError } from '../../packages/client/src/index.ts'
 import { toJsonBytes } from './json-bytes.ts'
 
 interface Reader {

@@ -1,6 +1,12 @@
 /** Exit codes of the command line, one for each kind of result, and the errors that cause them. */
 import { CommanderError } from 'commander'
-import { AccessDeniedError, JackdawError, NotJsonError, ProtocolError, ServerError } from '../client/index.ts'
+import {
+  AccessDeniedError,
+  JackdawError,
+  NotJsonError,
+  ProtocolError,
+  ServerError,
+} from '../../packages/client/src/index.ts'
 
 export const EXIT = {
   ok: 0,

@@ -1,5 +1,10 @@
 /** Support for Redis servers, which do not have Jackdaw's own commands. */
-import { type JackdawClient, ServerError, type StoredEntry, ValueTooLargeError } from '../client/index.ts'
+import {
+  type JackdawClient,
+  ServerError,
+  type StoredEntry,
+  ValueTooLargeError,
+} from '../../packages/client/src/index.ts'
 
 export function isUnknownCommand(error: unknown): boolean {
   return error instanceof ServerError && error.message.includes('unknown command')

@@ -6,7 +6,7 @@
  * message if the key is missing.
  */
 import { buffer } from 'node:stream/consumers'
-import type { Value } from '../client/index.ts'
+import type { Value } from '../../packages/client/src/index.ts'
 import { isWrongType, readCollection } from './collection-json.ts'
 import { EXIT, type ExitCode, UsageError } from './exit-code.ts'
 import { lookUp } from './foreign-server.ts'

@@ -10,7 +10,7 @@ import {
   type Credentials,
   JackdawClient,
   type TlsOptions,
-} from '../client/index.ts'
+} from '../../packages/client/src/index.ts'
 import { type ExitCode, UsageError } from './exit-code.ts'
 import { readDuration, wholeNumber } from './number-argument.ts'
 import type { Terminal } from './terminal.ts'

@@ -1,6 +1,6 @@
 /** The command `top`: prints the report of TOP as tables, or as it is with `--json`. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ProtocolError } from '../client/index.ts'
+import { ProtocolError } from '../../packages/client/src/index.ts'
 import { bytes, clock, milliseconds, percent, rate, tenths, whole } from '../lib/format.ts'
 import { listOf } from '../lib/words.ts'
 import type { Named, Prefix, Rates, TopReport } from '../observability/top/top-report.ts'

@@ -1,7 +1,6 @@
 import { CommanderError } from 'commander'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { errorCodeOf, exitCodeOf, UsageError } from '../../src/cli/exit-code.ts'
 import {
   AccessDeniedError,
   NoReplicasError,
@@ -13,7 +12,8 @@ import {
   TimeoutError,
   UnreachableError,
   ValueTooLargeError,
-} from '../../src/client/index.ts'
+} from '../../packages/client/src/index.ts'
+import { errorCodeOf, exitCodeOf, UsageError } from '../../src/cli/exit-code.ts'
 
 const test = suite('cli: exit code')
 

@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Backoff } from '../../src/client/backoff.ts'
+import { Backoff } from '../../packages/client/src/backoff.ts'
 
 const test = suite('client: backoff')
 

@@ -12,7 +12,7 @@ import {
   ServerError,
   type StoredEntry,
   ValueTooLargeError,
-} from '../../src/client/index.ts'
+} from '../../packages/client/src/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { PATIENT_CLIENT, until } from '../support/until.ts'
 import { bulk, deadAddress, type Entries, memory, type Script, ScriptedServer } from './scripted-server.ts'
@@ -605,7 +605,7 @@ for (const field of ['redis_mode', 'server_mode']) {
 test('a script that does not close the client still ends', () =>
   scene(async ({ server }) => {
     const script = `
-      import { JackdawClient } from '${new URL('../../src/client/index.ts', import.meta.url)}'
+      import { JackdawClient } from '${new URL('../../packages/client/src/index.ts', import.meta.url)}'
       const client = new JackdawClient({ addresses: ['${server.address}'], ...${JSON.stringify(PATIENT_CLIENT)} })
       await client.set('k', 'v')
       console.log(process.getActiveResourcesInfo().join())`

@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { parseInfo } from '../../src/client/info.ts'
+import { parseInfo } from '../../packages/client/src/info.ts'
 
 const test = suite('client: info')
 

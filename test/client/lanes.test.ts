@@ -4,7 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type ClientOptions, JackdawClient, TimeoutError } from '../../src/client/index.ts'
+import { type ClientOptions, JackdawClient, TimeoutError } from '../../packages/client/src/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { until } from '../support/until.ts'
 import { passing } from './patience.ts'

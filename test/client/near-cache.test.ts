@@ -1,7 +1,7 @@
 /** Values that the client keeps in memory: when they are used, and when they are dropped. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { JackdawClient } from '../../src/client/index.ts'
+import { JackdawClient } from '../../packages/client/src/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'

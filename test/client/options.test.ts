@@ -1,7 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { parseAddress } from '../../src/client/address.ts'
-import { type ClientOptions, readOptions } from '../../src/client/options.ts'
+import { parseAddress } from '../../packages/client/src/address.ts'
+import { type ClientOptions, readOptions } from '../../packages/client/src/options.ts'
 
 const test = suite('client: options')
 

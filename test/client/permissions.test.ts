@@ -7,7 +7,7 @@ import {
   type Credentials,
   JackdawClient,
   type JackdawError,
-} from '../../src/client/index.ts'
+} from '../../packages/client/src/index.ts'
 import { accessWith } from '../support/access.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'

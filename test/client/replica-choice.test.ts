@@ -1,7 +1,7 @@
 /** Reads at replicas, as the members see them. Time is virtual, the sockets are real. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type ClientOptions, JackdawClient } from '../../src/client/index.ts'
+import { type ClientOptions, JackdawClient } from '../../packages/client/src/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { until } from '../support/until.ts'
 import { ScriptedCluster } from './scripted-cluster.ts'

@@ -1,8 +1,8 @@
 /** The client's decoder of RESP, with input that is split anywhere, malformed or too large. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ProtocolError, ServerError } from '../../src/client/errors.ts'
-import { encodeCommands, type Reply, ReplyDecoder } from '../../src/client/resp.ts'
+import { ProtocolError, ServerError } from '../../packages/client/src/errors.ts'
+import { encodeCommands, type Reply, ReplyDecoder } from '../../packages/client/src/resp.ts'
 
 const test = suite('client: resp')
 

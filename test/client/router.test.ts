@@ -19,7 +19,7 @@ import {
   TimeoutError,
   TooManyRequestsError,
   UnreachableError,
-} from '../../src/client/index.ts'
+} from '../../packages/client/src/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { PATIENT_CLIENT, until } from '../support/until.ts'
 import { passing } from './patience.ts'

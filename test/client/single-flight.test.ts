@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SingleFlight, untilAborted } from '../../src/client/single-flight.ts'
+import { SingleFlight, untilAborted } from '../../packages/client/src/single-flight.ts'
 
 const test = suite('client: single flight')
 

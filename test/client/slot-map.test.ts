@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { readSlotMap, slotOf } from '../../src/client/slot-map.ts'
+import { readSlotMap, slotOf } from '../../packages/client/src/slot-map.ts'
 import { slotOf as slotOfServer } from '../../src/model/slot.ts'
 
 const test = suite('client: slot map')

@@ -18,7 +18,7 @@ import { PATIENCE_MS } from '../support/until.ts'
 const test = suite('integration: caching patterns')
 
 const FOLDER = new URL('../../examples/patterns/', import.meta.url)
-const CLIENT = new URL('../../src/client/index.ts', import.meta.url)
+const CLIENT = new URL('../../packages/client/src/index.ts', import.meta.url)
 
 const { cache } = localCache()
 const [http, resp] = [httpServer({ cache }), respClient({ cache })]

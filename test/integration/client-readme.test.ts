@@ -1,7 +1,8 @@
 /**
- * Checks src/client/README.md: its first command installs the package, and its examples and
+ * Checks packages/client/README.md: its first command installs the package, and its examples and
  * examples/node.mjs print what their comments say. `npm run test:libraries` repeats this with the
- * oldest supported Node.js. Also checks the `@example` of each method in src/client/client.ts.
+ * oldest supported Node.js. Also checks the `@example` of each method in
+ * packages/client/src/client.ts.
  */
 import { execFile } from 'node:child_process'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
@@ -11,7 +12,7 @@ import { fileURLToPath } from 'node:url'
 import { format, promisify } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { JackdawClient } from '../../src/client/index.ts'
+import { JackdawClient } from '../../packages/client/src/index.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'
 import { PATIENCE_MS, PATIENT_CLIENT } from '../support/until.ts'
@@ -25,7 +26,7 @@ const test = suite<Context>('client: readme')
 const run = promisify(execFile)
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const NODE = process.env['README_NODE'] || process.execPath
-const readme = await readFile(join(ROOT, 'src/client/README.md'), 'utf8')
+const readme = await readFile(join(ROOT, 'packages/client/README.md'), 'utf8')
 const [install = ''] = [...readme.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, code]) => code)
 /** Short examples continue with the client of the first one. */
 const examples = [...readme.matchAll(/^```js\n(.*?)^```$/gms)].map(([, code = '']) => {
@@ -37,7 +38,7 @@ const examples = [...readme.matchAll(/^```js\n(.*?)^```$/gms)].map(([, code = ''
 })
 examples.push(await readFile(join(ROOT, 'examples/node.mjs'), 'utf8'))
 
-const source = await readFile(join(ROOT, 'src/client/client.ts'), 'utf8')
+const source = await readFile(join(ROOT, 'packages/client/src/client.ts'), 'utf8')
 /** An example is the last part of a doc comment. The name of the method follows the comment. */
 const methodExamples = [...source.matchAll(/@example\n((?: +\* .*\n)+) +\*\/\n +(?:async )?\*?([^(<]+)/g)].map(
   ([, code = '', method]) => ({ method, code: code.replace(/^ +\* /gm, '') }),

@@ -1,7 +1,7 @@
 /** Collections that a Redis client has written, as clients of HTTP and text see them. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { JackdawClient } from '../../src/client/index.ts'
+import { JackdawClient } from '../../packages/client/src/index.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { TextServer } from '../../src/protocols/text/index.ts'
 import { httpServer } from '../protocols/http/harness.ts'

@@ -6,7 +6,7 @@
  *     npm run test:full-scale
  */
 import assert from 'node:assert/strict'
-import { JackdawClient } from '../../src/client/index.ts'
+import { JackdawClient } from '../../packages/client/src/index.ts'
 import { repeatDuring } from '../support/full-cache.ts'
 import type { Process } from '../support/processes.ts'
 import { until } from '../support/until.ts'

@@ -1,8 +1,8 @@
 /** The Node.js client with three real members, one of which is killed. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { JackdawClient } from '../../src/client/index.ts'
-import { readSlotMap } from '../../src/client/slot-map.ts'
+import { JackdawClient } from '../../packages/client/src/index.ts'
+import { readSlotMap } from '../../packages/client/src/slot-map.ts'
 import { Processes } from '../support/processes.ts'
 import { PATIENT_CLIENT, until } from '../support/until.ts'
 

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
-import { JackdawClient } from '../../src/client/index.ts'
+import { JackdawClient } from '../../packages/client/src/index.ts'
 import { getValue, type Process, Processes, setPairs } from '../support/processes.ts'
 import { PATIENT_CLIENT } from '../support/until.ts'
 

@@ -8,7 +8,7 @@ import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { JackdawClient } from '../../src/client/index.ts'
+import { JackdawClient } from '../../packages/client/src/index.ts'
 import { Processes } from '../support/processes.ts'
 import { PATIENT_CLIENT } from '../support/until.ts'
 

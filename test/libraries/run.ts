@@ -18,7 +18,7 @@ import { homedir } from 'node:os'
 import { pipeline } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
-import manifest from '../../src/client/package.json' with { type: 'json' }
+import manifest from '../../packages/client/package.json' with { type: 'json' }
 import { type Process, Processes } from '../support/processes.ts'
 import { reportSkip } from '../support/skip.ts'
 import { djangoSite, expressSessions, monitoring, nextCacheHandler, Programs, rateLimiter } from './applications.ts'

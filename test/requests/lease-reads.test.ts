@@ -1,7 +1,7 @@
 /** Leases at one member with a stepped clock: over RESP, over HTTP, and in the client. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type Argument, JackdawClient } from '../../src/client/index.ts'
+import { type Argument, JackdawClient } from '../../packages/client/src/index.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { LeaseReads, type LeaseRequest } from '../../src/requests/lease-reads.ts'
 import { httpServer } from '../protocols/http/harness.ts'

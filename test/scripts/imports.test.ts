@@ -28,7 +28,7 @@ test('every form of import is checked', () => {
 
 test('a package outside the row, and a folder without a row, are reported', () => {
   assert.match(forbiddenImports('src/lib/log.ts', "import pino from 'pino'").join(), 'lib may not import npm:pino')
-  assert.match(forbiddenImports('src/utils/a.ts', '').join(), 'src/utils has no row')
+  assert.match(forbiddenImports('src/utils/a.ts', '').join(), 'utils has no row')
 })
 
 test.run()

@@ -1,5 +1,5 @@
 /** The commands `export` and `import`, also called `backup` and `restore`. */
-import type { JackdawClient } from '../../client/index.ts'
+import type { JackdawClient } from '../../../packages/client/src/index.ts'
 import { type ExitCode, UsageError } from '../exit-code.ts'
 import { wholeNumber } from '../number-argument.ts'
 import { startProgress } from '../progress.ts'

@@ -5,7 +5,7 @@
  *
  * `foreign-export.ts` reads Redis and Valkey.
  */
-import { type JackdawClient, type Reply, ServerError } from '../../client/index.ts'
+import { type JackdawClient, type Reply, ServerError } from '../../../packages/client/src/index.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { isUnknownCommand } from '../foreign-server.ts'
 import { type DumpEntry, writeDumpLine, writeDumpMark } from './dump-line.ts'

@@ -3,7 +3,7 @@
  * because the dump is larger than an argument may be or has an unknown format. Other clients can
  * see a part of the collection until the last command.
  */
-import { type Argument, type JackdawClient, ServerError } from '../../client/index.ts'
+import { type Argument, type JackdawClient, ServerError } from '../../../packages/client/src/index.ts'
 import { ByteReader, MalformedError } from '../../lib/bytes.ts'
 import { SeededRandom, shuffle } from '../../lib/random.ts'
 import { formatStreamId, STREAM_ID_BYTES } from '../../model/stream-id.ts'

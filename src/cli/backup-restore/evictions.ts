@@ -7,7 +7,7 @@
  * counters also include the evictions that other clients cause meanwhile.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type JackdawClient, JackdawError, ServerError } from '../../client/index.ts'
+import { type JackdawClient, JackdawError, ServerError } from '../../../packages/client/src/index.ts'
 import type { Loss } from './losses.ts'
 import { withRetries } from './retries.ts'
 

@@ -2,7 +2,7 @@
  * Exports the entries of a Redis or Valkey server, which has no export command. Keys are scanned
  * and read one by one: in each database of a single server, or on each primary of a cluster.
  */
-import { type ClientOptions, type JackdawClient, type Reply, ServerError } from '../../client/index.ts'
+import { type ClientOptions, type JackdawClient, type Reply, ServerError } from '../../../packages/client/src/index.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { isUnknownCommand } from '../foreign-server.ts'
 import { type DumpEntry, expiryOf } from './dump-line.ts'

@@ -6,7 +6,12 @@
  * goes on. The import ends early only at an error that would affect every entry, such as a wrong
  * password.
  */
-import { type Argument, type JackdawClient, ServerError, ValueTooLargeError } from '../../client/index.ts'
+import {
+  type Argument,
+  type JackdawClient,
+  ServerError,
+  ValueTooLargeError,
+} from '../../../packages/client/src/index.ts'
 import { MalformedError } from '../../lib/bytes.ts'
 import { UsageError } from '../exit-code.ts'
 import { isTooLarge, isUnknownCommand, isUnreadableDump } from '../foreign-server.ts'

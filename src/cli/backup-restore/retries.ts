@@ -1,6 +1,6 @@
 /** Retries for the steps of a backup or a restore, which must outlast a failover. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { JackdawError, NoReplicasError, ServerError } from '../../client/index.ts'
+import { JackdawError, NoReplicasError, ServerError } from '../../../packages/client/src/index.ts'
 
 /** The pause before each retry. */
 const PAUSES_MS = [0, 0, 500, 1000, 2000, 4000, 4000]

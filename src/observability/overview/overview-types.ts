@@ -1,4 +1,6 @@
-/** The data types of the cluster overview. The console in `src/console` uses the same types. */
+/**
+ * The data types of the cluster overview. The console in `packages/console` uses the same types.
+ */
 import type { MissProjection } from '../../model/miss-projection.ts'
 import type { MemoryAdvice } from '../memory-advice.ts'
 import type { EventRecord, ShownEvent } from './events.ts'

@@ -1,7 +1,7 @@
 /** Export and import between Jackdaw and Redis, with values of all types. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Command, JackdawClient } from '../../../src/client/index.ts'
+import type { Command, JackdawClient } from '../../../packages/client/src/index.ts'
 import { missing, skipIf } from '../../support/skip.ts'
 import { Peer } from './peer.ts'
 

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Argument, JackdawClient } from '../../../src/client/index.ts'
+import type { Argument, JackdawClient } from '../../../packages/client/src/index.ts'
 import { type Random, randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import { pick } from '../../support/pick.ts'
 import { rounds } from '../../support/rounds.ts'

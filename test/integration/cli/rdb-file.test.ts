@@ -1,11 +1,11 @@
 /** Reads files that redis-server has written, and stores their entries in Jackdaw. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { Command } from '../../../packages/client/src/index.ts'
 import { readEntries } from '../../../src/cli/backup-restore/dump-entries.ts'
 import type { DumpEntry } from '../../../src/cli/backup-restore/dump-line.ts'
 import { typeNameOf } from '../../../src/cli/backup-restore/rdb-file.ts'
 import { UsageError } from '../../../src/cli/exit-code.ts'
-import type { Command } from '../../../src/client/index.ts'
 import { crc64 } from '../../../src/rdb/crc64.ts'
 import { missing, skipIf } from '../../support/skip.ts'
 import { Peer } from './peer.ts'

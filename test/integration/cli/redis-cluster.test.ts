@@ -1,7 +1,7 @@
 /** A cluster of Redis as the source of an export. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { JackdawClient } from '../../../src/client/index.ts'
+import { JackdawClient } from '../../../packages/client/src/index.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { RedisServer } from '../../support/redis-server.ts'
 import { missing, skipIf } from '../../support/skip.ts'

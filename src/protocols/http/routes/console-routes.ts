@@ -1,6 +1,6 @@
 /**
  * Console routes: the web page `/console`, its files, and the data about the cluster that it
- * displays. The source of the page is in `src/console`, and `npm run build:console` writes the
+ * displays. The source of the page is in `packages/console`, and `npm run build:console` writes the
  * files.
  */
 import { readFile } from 'node:fs/promises'
@@ -25,7 +25,7 @@ import { sendKeyList } from './key-list.ts'
 import { CACHE_ERRORS, type Route, type RouteParts } from './route.ts'
 
 /** The places of the console's files: next to the bundled server, or in the source tree. */
-const ASSET_FOLDERS = ['console', 'src/console/dist'] as const
+const ASSET_FOLDERS = ['console', 'packages/console/dist'] as const
 
 const ASSETS: ReadonlyMap<string, string> = new Map([
   ['console.js', 'text/javascript; charset=utf-8'],

@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { JackdawClient } from '../../../../src/client/index.ts'
+import { JackdawClient } from '../../../../packages/client/src/index.ts'
 import { bulks, type Client, serversOf, startServer } from '../../../protocols/resp/harness.ts'
 import { clientMemory } from '../../../support/client-memory.ts'
 import { localCache } from '../../../support/local-cache.ts'

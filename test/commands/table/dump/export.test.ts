@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { JackdawClient, type Reply } from '../../../../src/client/index.ts'
+import { JackdawClient, type Reply } from '../../../../packages/client/src/index.ts'
 import { serversOf } from '../../../protocols/resp/harness.ts'
 import { accessWith } from '../../../support/access.ts'
 import { SteppedClock } from '../../../support/fake-clock.ts'

@@ -1,6 +1,6 @@
 /** Small UI components that several views of the console use. */
 import type { ComponentChildren, JSX } from 'preact'
-import { countOf } from '../lib/words.ts'
+import { countOf } from '../../../src/lib/words.ts'
 
 /**
  * The number of databases. The constant is a copy of the one in `model/stored-key.ts`, which the

@@ -4,8 +4,8 @@
  */
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { bytes, whole } from '../lib/format.ts'
-import type { ShownType } from '../requests/key-facts.ts'
+import { bytes, whole } from '../../../src/lib/format.ts'
+import type { ShownType } from '../../../src/requests/key-facts.ts'
 import { keyPath } from './api.ts'
 import { firstItems, type SourceTree, sourceTree } from './json-text.ts'
 

@@ -1,9 +1,9 @@
 /** The charts of the last 15 minutes. All charts share one time axis and one cursor. */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { bytes, clock, milliseconds, percent, short, whole } from '../lib/format.ts'
-import type { ShownEvent } from '../observability/overview/events.ts'
-import type { ShownMember } from '../observability/overview/overview-types.ts'
+import { bytes, clock, milliseconds, percent, short, whole } from '../../../src/lib/format.ts'
+import type { ShownEvent } from '../../../src/observability/overview/events.ts'
+import type { ShownMember } from '../../../src/observability/overview/overview-types.ts'
 import { Chart, type ChartLine, type Scale } from './chart.tsx'
 import { type History, type Line, share } from './history.ts'
 import { type MemberNumbers, MemberTag, PROTOCOL_NAMES, Switch } from './parts.tsx'

@@ -4,9 +4,9 @@
  */
 import { type JSX, render } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { clock } from '../lib/format.ts'
-import { durationOf } from '../lib/words.ts'
-import type { Overview } from '../observability/overview/overview-types.ts'
+import { clock } from '../../../src/lib/format.ts'
+import { durationOf } from '../../../src/lib/words.ts'
+import type { Overview } from '../../../src/observability/overview/overview-types.ts'
 import { type ApiError, getJson, viewLink } from './api.ts'
 import { ExplainView } from './explain.tsx'
 import { Help, useShortcuts } from './help.tsx'

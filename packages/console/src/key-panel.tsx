@@ -4,8 +4,8 @@
  */
 import type { JSX } from 'preact'
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
-import { bytes, clock, span, whole } from '../lib/format.ts'
-import type { Absence, KeyExplanation } from '../requests/key-facts.ts'
+import { bytes, clock, span, whole } from '../../../src/lib/format.ts'
+import type { Absence, KeyExplanation } from '../../../src/requests/key-facts.ts'
 import { type ApiError, getJson, keyPath, request } from './api.ts'
 import { indented } from './json-text.ts'
 import { Icon, type IconName, MemberName, type MemberNumbers } from './parts.tsx'

@@ -4,8 +4,8 @@
  */
 import type { JSX } from 'preact'
 import { useRef, useState } from 'preact/hooks'
-import { whole } from '../lib/format.ts'
-import type { KeyList } from '../requests/key-facts.ts'
+import { whole } from '../../../src/lib/format.ts'
+import type { KeyList } from '../../../src/requests/key-facts.ts'
 import { type ApiError, getJson, request } from './api.ts'
 
 const PART = '1000'

@@ -4,9 +4,9 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { bytes, clock, milliseconds, percent, rate, whole } from '../lib/format.ts'
-import { listOf } from '../lib/words.ts'
-import type { Named, Prefix, Rates, SlowCommand, TopReport } from '../observability/top/top-report.ts'
+import { bytes, clock, milliseconds, percent, rate, whole } from '../../../src/lib/format.ts'
+import { listOf } from '../../../src/lib/words.ts'
+import type { Named, Prefix, Rates, SlowCommand, TopReport } from '../../../src/observability/top/top-report.ts'
 import { getJson, viewLink } from './api.ts'
 import { REASON_NAMES } from './explain.tsx'
 import { Icon, MemberName, type MemberNumbers, Panel, PROTOCOL_NAMES, Switch } from './parts.tsx'

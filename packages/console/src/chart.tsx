@@ -5,7 +5,7 @@
 import type { JSX } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import uPlot from 'uplot'
-import { clock } from '../lib/format.ts'
+import { clock } from '../../../src/lib/format.ts'
 import type { Line } from './history.ts'
 import { MEMBER_COLOURS } from './parts.tsx'
 

@@ -4,17 +4,17 @@
  */
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
-import { ago, bytes, clock, milliseconds, percent, tenths, whole } from '../lib/format.ts'
-import { countOf, durationOf } from '../lib/words.ts'
-import type { ShownEvent } from '../observability/overview/events.ts'
+import { ago, bytes, clock, milliseconds, percent, tenths, whole } from '../../../src/lib/format.ts'
+import { countOf, durationOf } from '../../../src/lib/words.ts'
+import type { ShownEvent } from '../../../src/observability/overview/events.ts'
 import type {
   Forwarding,
   Overview,
   ShownCopy,
   ShownMember,
   SlotGroup,
-} from '../observability/overview/overview-types.ts'
-import { REJOIN_GRACE_MS } from '../placement/options.ts'
+} from '../../../src/observability/overview/overview-types.ts'
+import { REJOIN_GRACE_MS } from '../../../src/placement/options.ts'
 import { Charts } from './charts.tsx'
 import type { History } from './history.ts'
 import { Bar, Icon, type IconName, MEMBER_COLOURS, MemberName, MemberNumbers, Panel } from './parts.tsx'

@@ -4,9 +4,9 @@
  */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { clock, whole } from '../lib/format.ts'
-import { MISS_REASONS, type MissReason } from '../model/removal-reason.ts'
-import type { KeyExplanation } from '../requests/key-facts.ts'
+import { clock, whole } from '../../../src/lib/format.ts'
+import { MISS_REASONS, type MissReason } from '../../../src/model/removal-reason.ts'
+import type { KeyExplanation } from '../../../src/requests/key-facts.ts'
 import { getJson, keyPath, viewLink } from './api.ts'
 import type { History } from './history.ts'
 import { absenceIcon, Facts } from './key-panel.tsx'

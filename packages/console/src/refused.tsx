@@ -1,8 +1,8 @@
 /** Refused commands: the errors that clients have received, with their reasons. */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { clock, whole } from '../lib/format.ts'
-import type { RefusedCommand } from '../observability/top/top-report.ts'
+import { clock, whole } from '../../../src/lib/format.ts'
+import type { RefusedCommand } from '../../../src/observability/top/top-report.ts'
 import { Panel, PROTOCOL_NAMES, Switch } from './parts.tsx'
 import { Table } from './table.tsx'
 

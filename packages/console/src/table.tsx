@@ -1,6 +1,6 @@
 /** Tables of ranked rows. */
 import type { ComponentChildren, JSX } from 'preact'
-import { percent } from '../lib/format.ts'
+import { percent } from '../../../src/lib/format.ts'
 import { Bar } from './parts.tsx'
 
 export interface Column<Row> {

@@ -2,8 +2,8 @@
  * History: the recent metric samples of all members, as lines for the charts. The browser keeps the
  * samples that it has, and requests only new ones.
  */
-import type { Sample } from '../observability/overview/history.ts'
-import type { Overview } from '../observability/overview/overview-types.ts'
+import type { Sample } from '../../../src/observability/overview/history.ts'
+import type { Overview } from '../../../src/observability/overview/overview-types.ts'
 
 /**
  * The number of sampling intervals that a chart shows. The latest interval is left out, because

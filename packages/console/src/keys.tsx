@@ -4,9 +4,9 @@
  */
 import type { JSX } from 'preact'
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
-import { span, whole } from '../lib/format.ts'
-import { countOf, listOf } from '../lib/words.ts'
-import type { KeyList } from '../requests/key-facts.ts'
+import { span, whole } from '../../../src/lib/format.ts'
+import { countOf, listOf } from '../../../src/lib/words.ts'
+import type { KeyList } from '../../../src/requests/key-facts.ts'
 import { type ApiError, getJson, viewLink } from './api.ts'
 import { DeleteAll } from './delete-all.tsx'
 import { useShortcuts } from './help.tsx'
