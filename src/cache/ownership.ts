@@ -1,6 +1,6 @@
 /** The interfaces through which the cache uses replication and calls other members. */
 
-import type { CallKind } from '../model/call-kind.ts'
+import type { CallKind } from '../generated/peer.ts'
 import type { Delta } from '../model/delta.ts'
 import type { Entry } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'

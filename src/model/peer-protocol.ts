@@ -2,10 +2,10 @@
  * Supported versions of the protocol between members. The range is part of every gossip packet, of
  * every member record, and of the handshake of every stream. Two members can communicate if their
  * ranges overlap. Fields may be appended within a version, and members ignore unknown fields.
- * Version 1 is that of Jackdaw 0.1.0.
+ * Version 1 is that of Jackdaw 0.1.0, and version 3 that of 0.2.0.
  */
-export const PROTOCOL_MIN = 3
-export const PROTOCOL_MAX = 3
+export const PROTOCOL_MIN = 4
+export const PROTOCOL_MAX = 4
 
 /**
  * The advice at the end of each error message about a member or a data directory with an

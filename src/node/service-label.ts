@@ -17,11 +17,11 @@
  * once that pod serves, removes the label of the others. A removal never leaves the Service empty.
  */
 import type { Candidate, DiscoverySnapshot, PodLabel, PodLabels } from '../discovery/index.ts'
+import { CallKind } from '../generated/peer.ts'
 import type { Clock } from '../lib/clock.ts'
 import { bool, decode, encode, struct, text, u48 } from '../lib/layout.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Member, Swim } from '../membership/index.ts'
-import { CallKind } from '../model/call-kind.ts'
 import type { Relay } from '../transport/relay.ts'
 import { CONFIRM_DEATH_MS, LABEL_RETRY_MS, LABEL_TIMEOUT_MS } from './options.ts'
 
@@ -82,7 +82,7 @@ export class ServiceLabel {
 
   constructor(parts: ServiceLabelParts) {
     this.#parts = parts
-    parts.calls.handle(CallKind.IsMissing, (_from, body, respond) => {
+    parts.calls.handle(CallKind.IS_MISSING, (_from, body, respond) => {
       const { name, generation } = decode(PROCESS, body)
       const member = parts.membership.member(name)
       respond?.(encode(bool, member?.generation === generation && member.state !== 'alive'))
@@ -187,7 +187,7 @@ export class ServiceLabel {
     let open = others.length
     if (open === 0) done(false)
     for (const { name } of others) {
-      this.#parts.calls.call(name, CallKind.IsMissing, encode(PROCESS, death), CONFIRM_DEATH_MS, (_failure, body) => {
+      this.#parts.calls.call(name, CallKind.IS_MISSING, encode(PROCESS, death), CONFIRM_DEATH_MS, (_failure, body) => {
         if (body !== null && decode(bool, body) && --missing === 0) done(true)
         if (--open === 0 && missing > 0) done(false)
       })

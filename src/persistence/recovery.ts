@@ -51,6 +51,7 @@ import {
   RECORD_ENTRY,
   RECORD_FEATURE_LEVEL,
   RECORD_MEMORY_LIMIT,
+  RECORD_OLD_COPIES,
   RECORD_RULE,
   RECORD_SLOT_DROPPED,
   RECORD_TAG_RULES,
@@ -418,6 +419,7 @@ export class Recovery {
       else if (type === RECORD_SLOT_DROPPED) this.#dropSlot(reader.u16() % SLOT_COUNT)
       else if (type === RECORD_DROPPED) this.#drop(decodeEntry(reader, this.#entry))
       else if (type === RECORD_COPIES) this.#readCopies(reader)
+      else if (type === RECORD_OLD_COPIES) skipOldCopies(reader)
       else if (type === RECORD_TAG_RULES) store.invalidateTags(decodeTagRules(reader), this.#nowMs)
       else if (type === RECORD_FEATURE_LEVEL) this.#featureLevel = reader.u8()
       else if (type === RECORD_MEMORY_LIMIT) this.#earlierMaxBytes = reader.u48()
@@ -508,6 +510,11 @@ function* resultOf<T>(call: (done: DiskResult<T>) => void): Steps<T> {
   return result
 }
 
+function skipOldCopies(reader: ByteReader): void {
+  reader.u8()
+  reader.block()
+}
+
 function tooLarge(maxBytes: number, loadedSlots: number): Error {
   const share = Math.floor((100 * loadedSlots) / SLOT_COUNT)
   return new Error(
@@ -522,7 +529,7 @@ function tooLarge(maxBytes: number, loadedSlots: number): Error {
  */
 function checkHeader(buffer: Buffer, file: string, owner: Owner): number {
   const reader = new ByteReader(buffer, 0, Math.min(buffer.length, MAX_HEADER_BYTES))
-  const found = readFileHeader(reader, file)
+  const found = readFileHeader(reader, file, owner.runsAlone === true)
   if (found === null) return 0
   const { clusterId, name, unshardedDatabases = 0 } = found
   if (clusterId !== owner.clusterId)

@@ -13,5 +13,7 @@ export {
   sameHistory,
   sameTerm,
   type Term,
+  termFromProto,
+  termToProto,
 } from './term.ts'
 export { ClusterView, type Presence, type Quorum } from './view.ts'

@@ -7,8 +7,11 @@
  * later, then to the later timestamp, and then to the larger member name. All members therefore
  * prefer the same term.
  */
+
+import * as proto from '../generated/peer.ts'
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
-import { decodeStamp, encodeStamp } from '../model/stamp-codec.ts'
+import { decode, encode, required, shortText } from '../lib/protobuf.ts'
+import { processFromProto, stampFromProto } from '../model/proto-values.ts'
 import { compareStamps, type Stamp } from '../model/version.ts'
 
 interface Process {
@@ -176,47 +179,51 @@ function remember(term: Term): void {
   } else if (!terms.includes(term) && terms.push(term) > MAX_TERMS_OF_A_TIME) terms.shift()
 }
 
-const HAS_QUORUM = 1
-const IS_PROVISIONAL = 2
-
+/** Writes a term into a message that is encoded by hand: u32 length | `Term` of `peer.proto`. */
 export function encodeTerm(writer: ByteWriter, term: Term): void {
-  remember(term)
-  const { history } = term
-  const flags = (term.hasQuorum ? HAS_QUORUM : 0) | (term.isProvisional ? IS_PROVISIONAL : 0)
-  encodeStamp(writer, term).u48(term.generation).u8(flags).text(term.name)
-  encodeProcess(writer, term.from ?? null)
-  encodeStamp(encodeStamp(writer, history).text(history.founder), history.fork).u48(history.baseStampMs)
-  encodeProcess(writer.u48(history.inheritedStampMs).u48(history.inheritedTermMs), history.source)
-}
-
-function encodeProcess(writer: ByteWriter, process: Process | null): void {
-  writer.text(process?.name ?? '')
-  if (process !== null) writer.u48(process.generation)
-}
-
-function decodeProcess(reader: ByteReader): Process | null {
-  const name = reader.text()
-  return name === '' ? null : { name, generation: reader.u48() }
+  writer.block(encode(proto.Term, termToProto(term)))
 }
 
 /** Throws a `MalformedError` if the bytes are invalid. */
 export function decodeTerm(reader: ByteReader): Term {
-  const { ms, counter } = decodeStamp(reader)
-  const [generation, flags, name, from] = [reader.u48(), reader.u8(), reader.text(), decodeProcess(reader)]
-  const [began, founder, fork] = [decodeStamp(reader), reader.text(), decodeStamp(reader)]
-  const [baseStampMs, inheritedStampMs, inheritedTermMs] = [reader.u48(), reader.u48(), reader.u48()]
-  const history = {
-    ...began,
-    founder,
-    fork,
-    baseStampMs,
-    inheritedStampMs,
-    inheritedTermMs,
-    source: decodeProcess(reader),
+  return termFromProto(decode(proto.Term, reader.block()))
+}
+
+export function termToProto(term: Term): proto.Term {
+  remember(term)
+  const { hasQuorum, isProvisional, history, from } = term
+  return { stamp: term, primary: term, hasQuorum, isProvisional, history: historyToProto(history), from }
+}
+
+function historyToProto(history: History): proto.History {
+  const { founder, fork, baseStampMs, inheritedStampMs, inheritedTermMs, source } = history
+  return { stamp: history, founder, fork, baseStampMs, inheritedStampMs, inheritedTermMs, source: source ?? undefined }
+}
+
+function historyFromProto(history: proto.History): History {
+  const { ms, counter } = stampFromProto(history.stamp)
+  return {
+    ms,
+    counter,
+    founder: shortText(history.founder),
+    fork: stampFromProto(history.fork),
+    baseStampMs: history.baseStampMs,
+    inheritedStampMs: history.inheritedStampMs,
+    inheritedTermMs: history.inheritedTermMs,
+    source: history.source === undefined ? null : processFromProto(history.source),
   }
-  const [hasQuorum, isProvisional] = [(flags & HAS_QUORUM) !== 0, (flags & IS_PROVISIONAL) !== 0]
+}
+
+/** Throws a `MalformedError` if the term is missing or invalid. */
+export function termFromProto(field: proto.Term | undefined): Term {
+  const message = required(field, 'a term')
+  const { hasQuorum, isProvisional } = message
+  const { ms, counter } = stampFromProto(message.stamp)
+  const { name, generation } = processFromProto(message.primary)
+  const history = historyFromProto(required(message.history, 'a history'))
+  const from = message.from && processFromProto(message.from)
   const own = { ms, counter, generation, hasQuorum, isProvisional, name, history }
-  const term: Term = from === null ? own : { ...own, from }
+  const term: Term = from === undefined ? own : { ...own, from }
   // Two members that transfer slots to the same member in the same millisecond can create different
   // terms that compare as equal. So a cached term is reused only if it also has the same former
   // primary and the same history.

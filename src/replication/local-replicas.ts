@@ -10,8 +10,7 @@
  * A copy whose primary is alive but silent is no longer in sync, but stays complete.
  */
 import { CommandRunner } from '../collections/index.ts'
-import { ByteWriter } from '../lib/bytes.ts'
-import { CallKind } from '../model/call-kind.ts'
+import { CallKind } from '../generated/peer.ts'
 import type { Delta } from '../model/delta.ts'
 import { Entry } from '../model/entry.ts'
 import { EntryHandle } from '../model/entry-handle.ts'
@@ -269,8 +268,7 @@ export class LocalReplicas implements ReceiverEvents {
     receiver.streamedSlots.addAll(slots)
     this.#compare(receiver, term, checks, fresh)
     const others = filterRanges(slots, table.termRangeEnd, (slot) => table.knownTerm(slot).name !== receiver.peer.name)
-    if (others.size > 0)
-      calls.tell(receiver.peer.name, CallKind.Terms, encodeTerms(new ByteWriter(256), table.byTerm(others)).toBuffer())
+    if (others.size > 0) calls.tell(receiver.peer.name, CallKind.TERMS, encodeTerms(table.byTerm(others)))
     receiver.statusChanged()
   }
 

@@ -7,9 +7,8 @@
  * periodic work.
  */
 
-import { ByteReader } from '../lib/bytes.ts'
+import { CallKind } from '../generated/peer.ts'
 import { coalesced } from '../lib/clock.ts'
-import { CallKind } from '../model/call-kind.ts'
 import type { Delta } from '../model/delta.ts'
 import type { Entry } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
@@ -217,7 +216,7 @@ export class Replication {
       wake,
     )
     this.replicationInfo = new ReplicationInfo(context, replicas, routingTables)
-    options.calls.handle(CallKind.Terms, (_from, body) => this.adoptTerms(decodeTerms(new ByteReader(body))))
+    options.calls.handle(CallKind.TERMS, (_from, body) => this.adoptTerms(decodeTerms(body)))
   }
 
   // The following methods are called by the cache.

@@ -10,9 +10,12 @@
  * store needs longer than `TAG_RULES_MS` to apply a rule, they are told that any key may have
  * changed.
  */
-import { ByteReader, ByteWriter, NO_BYTES } from '../lib/bytes.ts'
-import { CallKind } from '../model/call-kind.ts'
-import { decodeTagRules, encodeTagRules } from '../model/tags.ts'
+
+import * as proto from '../generated/peer.ts'
+import { CallKind } from '../generated/peer.ts'
+import { NO_BYTES } from '../lib/bytes.ts'
+import { decode, encode } from '../lib/protobuf.ts'
+import { tagRuleFromProto, tagRuleToProto } from '../model/proto-values.ts'
 import type { Context } from './core/context.ts'
 import type { PeerIdentity } from './core/peers.ts'
 import { CALL_TIMEOUT_MS, TAG_RULES_MS, TAG_RULES_PER_CALL } from './options.ts'
@@ -45,8 +48,8 @@ export class TagRuleSync {
     this.#context = context
     const { calls, hybrid, store } = context
     calls.onOpen((peer) => this.#send(peer))
-    calls.handle(CallKind.TagRules, (_from, body, respond) => {
-      store.invalidateTags(decodeTagRules(new ByteReader(body)), hybrid.physicalMs())
+    calls.handle(CallKind.TAG_RULES, (_from, body, respond) => {
+      store.invalidateTags(decode(proto.TagRules, body).rules.map(tagRuleFromProto), hybrid.physicalMs())
       respond?.(NO_BYTES)
     })
   }
@@ -90,8 +93,8 @@ export class TagRuleSync {
       progress.openCalls++
       relayedCalls.call(
         peer.name,
-        CallKind.TagRules,
-        encodeTagRules(new ByteWriter(256), rules).toBuffer(),
+        CallKind.TAG_RULES,
+        encode(proto.TagRules, { rules: rules.map(tagRuleToProto) }),
         CALL_TIMEOUT_MS,
         (failure) => {
           progress.openCalls--

@@ -3,8 +3,9 @@
  * copy misses new writes, so it could bring old values back if all other copies were lost. A copy
  * is deleted as soon as the slot's primary reports that all its replicas are in sync.
  */
+
+import { CallKind } from '../generated/peer.ts'
 import { coalesced } from '../lib/clock.ts'
-import { CallKind } from '../model/call-kind.ts'
 import { filterRanges, type RangeEnd } from '../model/slot-ranges.ts'
 import { SlotSet } from '../model/slot-set.ts'
 import type { Context } from './core/context.ts'
@@ -41,7 +42,7 @@ export class UnassignedCopies {
     this.#context = context
     this.#parts = parts
     this.reviewSoon = coalesced(context.clock, 'soon', () => this.review())
-    context.calls.handle(CallKind.MayDeleteCopy, (_from, body, respond) =>
+    context.calls.handle(CallKind.MAY_DELETE_COPY, (_from, body, respond) =>
       this.#chooseDeletable(decodeSlotSet(body), (slots) => respond?.(encodeSlotSet(slots))),
     )
   }
@@ -64,7 +65,7 @@ export class UnassignedCopies {
   #offer(slots: SlotSet, owner: string): void {
     const { calls } = this.#context
     this.exist = true
-    calls.call(owner, CallKind.MayDeleteCopy, encodeSlotSet(slots), CALL_TIMEOUT_MS, (_failure, body) => {
+    calls.call(owner, CallKind.MAY_DELETE_COPY, encodeSlotSet(slots), CALL_TIMEOUT_MS, (_failure, body) => {
       for (const slot of body === null ? [] : decodeSlotSet(body)) {
         if (this.#isUnassigned(slot) && !this.#parts.isClaimed(slot)) this.#parts.streams.discard(slot)
       }

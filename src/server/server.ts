@@ -376,11 +376,12 @@ async function openSockets(options: Options, { clock, random, logger }: ServerPa
 
 async function openPersistence(
   path: string,
-  { clusterId, name, persistSync, unshardedDatabases }: Options,
+  { clusterId, discovery, name, persistSync, unshardedDatabases }: Options,
   node: Node,
   { clock, logger }: ServerParts,
 ): Promise<Persistence> {
-  const owner = { clusterId, name, unshardedDatabases: databaseBits(unshardedDatabases) }
+  const runsAlone = discovery === 'none'
+  const owner = { clusterId, name, unshardedDatabases: databaseBits(unshardedDatabases), runsAlone }
   const persistence = await Persistence.open(path, owner, persistSync, { clock, logger, store: node.store }).catch(
     (error: Error) => {
       throw 'syscall' in error ? unusable(path, error) : error

@@ -18,10 +18,10 @@
  */
 
 import assert from 'node:assert/strict'
+import { CallKind } from '../generated/peer.ts'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../lib/bytes.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
-import { CallKind } from '../model/call-kind.ts'
 import type { Link, LinkHandlers, LinkUser, PeerIdentity } from './links.ts'
 import { MAX_MESSAGE_BYTES } from './transport.ts'
 
@@ -128,7 +128,7 @@ export class Calls implements LinkUser {
    */
   call(name: string, kind: number, body: Buffer, timeoutMs: number, done: CallDone, now: boolean = false): void {
     const dialled = this.#outboxes.get(name)
-    const mayJoin = dialled !== undefined && kind === CallKind.Batch && timeoutMs > SILENT_MS
+    const mayJoin = dialled !== undefined && kind === CallKind.BATCH && timeoutMs > SILENT_MS
     const outbox = mayJoin ? this.#responding(dialled) : dialled
     const failure = outbox === undefined ? 'unreachable' : outbox.refusal(body.length)
     if (outbox === undefined || failure !== null) {

@@ -11,10 +11,11 @@
  *
  * A relay that could not forward a call is not used again for that receiver for `AVOID_RELAY_MS`.
  */
+
+import { CallKind } from '../generated/peer.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Random } from '../lib/random.ts'
-import { CallKind } from '../model/call-kind.ts'
 import type { CallDone, CallFailure, CallHandler, Calls } from './calls.ts'
 import type { PeerIdentity } from './links.ts'
 
@@ -81,7 +82,7 @@ export class Relay {
     this.#clock = clock
     this.#random = random
     this.#others = others
-    calls.handle(CallKind.Relay, (_from, body, respond) => {
+    calls.handle(CallKind.RELAY, (_from, body, respond) => {
       if (respond !== null) this.#forward(body, respond)
     })
   }
@@ -128,7 +129,7 @@ export class Relay {
       .u32(timeoutMs)
       .block(body)
       .toBuffer()
-    this.#calls.call(via, CallKind.Relay, envelope, timeoutMs + MARGIN_MS, (failure, response) => {
+    this.#calls.call(via, CallKind.RELAY, envelope, timeoutMs + MARGIN_MS, (failure, response) => {
       if (response === null) {
         // `refused` here means that the relay itself has rejected the request, so it has not
         // forwarded it. This is reported as `unreachable`, which tells the caller that the call was
@@ -188,7 +189,7 @@ export class Relay {
     // The call is forwarded only to the exact process that it names. If the receiver has restarted,
     // its new process lacks the state that the call refers to.
     const isAlive = [...this.#others()].some((other) => other.name === name && other.generation === generation)
-    if (kind === CallKind.Relay || !isAlive || this.#calls.identityOf(name) !== generation) {
+    if (kind === CallKind.RELAY || !isAlive || this.#calls.identityOf(name) !== generation) {
       respond(encodeFailure('unreachable'))
       return
     }

@@ -296,7 +296,7 @@ test('while the same keys are overwritten, the files have at most three times th
 
 for (const [format, release] of [
   [5, 'an earlier'],
-  [8, 'a later'],
+  [9, 'a later'],
 ] as const) {
   test(`files of ${release} format are refused with advice, and stay as they are`, async () => {
     const clock = new FakeClock()
@@ -307,7 +307,7 @@ for (const [format, release] of [
     const refusal = await Process.start(clock, other).catch((error: Error) => error.message)
     assert.is(
       refusal,
-      `snapshot-1 was written by ${release} release of Jackdaw (format ${format}, not 7): ` +
+      `snapshot-1 was written by ${release} release of Jackdaw (format ${format}, not 8): ` +
         'start that release again, and move the entries with backup and restore (docs/guides/backup.md)',
     )
     assert.equal([[...other.files.keys()], other.usedBytes], [[...disk.files.keys()], disk.usedBytes])

@@ -3,8 +3,8 @@
  * over links on which a message takes a millisecond.
  */
 
+import { CallKind } from '../../src/generated/peer.ts'
 import { AtomicUnit } from '../../src/model/atomic-unit.ts'
-import { CallKind } from '../../src/model/call-kind.ts'
 import type { Entry } from '../../src/model/entry.ts'
 import { HybridClock } from '../../src/model/hybrid-clock.ts'
 import { slotOf } from '../../src/model/slot.ts'
@@ -77,7 +77,7 @@ export class Scene {
     for (const name of ['one', 'other'])
       this.network
         .join(peer(name))
-        .handle(CallKind.MayDeleteCopy, (_from, _body, respond) =>
+        .handle(CallKind.MAY_DELETE_COPY, (_from, _body, respond) =>
           respond?.(encodeSlotSet(SlotSet.of(this.isDeletable ? [SLOT] : []))),
         )
   }

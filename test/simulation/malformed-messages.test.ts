@@ -10,10 +10,12 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, Op } from '../../src/cache/operation.ts'
+import * as proto from '../../src/generated/peer.ts'
+import { CallKind } from '../../src/generated/peer.ts'
 import { ByteReader, ByteWriter, NO_BYTES } from '../../src/lib/bytes.ts'
+import { encode } from '../../src/lib/protobuf.ts'
 import type { Random } from '../../src/lib/random.ts'
 import { randomBelow, SeededRandom, shuffle } from '../../src/lib/random.ts'
-import { CallKind } from '../../src/model/call-kind.ts'
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../src/model/peer-protocol.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
 import { ZERO_STAMP } from '../../src/model/version.ts'
@@ -191,19 +193,13 @@ function rareMessages(instance: Instance): [number, Buffer][] {
     inheritedTermMs: 0,
   }
   const term = { ...stamp, name: 'stranger', generation: 1, hasQuorum: true, isProvisional: false, history }
-  const conflictingKeys = new ByteWriter()
-  for (const slot of slots)
-    conflictingKeys
-      .u16(slot)
-      .u48(0)
-      .u16(1)
-      .block(Buffer.from(`key-${slot}`))
+  const parts = [...slots].map((slot) => ({ slot, forkStampMs: 0, keys: [Buffer.from(`key-${slot}`)], isAll: false }))
   return [
-    [CallKind.TransferOffer, messages.encodeSlotSet(slots)],
-    [CallKind.TransferStatus, Buffer.from([0, 0, 0, 1])],
-    [CallKind.ConflictingKeys, conflictingKeys.toBuffer()],
-    [CallKind.MayDeleteCopy, messages.encodeSlotSet(slots)],
-    [CallKind.Terms, messages.encodeTerms(new ByteWriter(), new Map([[term, slots]])).toBuffer()],
+    [CallKind.TRANSFER_OFFER, messages.encodeSlotSet(slots)],
+    [CallKind.TRANSFER_STATUS, encode(proto.TransferStatusRequest, { number: 1 })],
+    [CallKind.CONFLICTING_KEYS, encode(proto.ConflictingKeysRequest, { parts })],
+    [CallKind.MAY_DELETE_COPY, messages.encodeSlotSet(slots)],
+    [CallKind.TERMS, messages.encodeTerms(new Map([[term, slots]]))],
   ]
 }
 

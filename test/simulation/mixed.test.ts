@@ -76,9 +76,9 @@ const NEXT: readonly Rewrite[] = [
   // A new call with every routing table broadcast.
   {
     file: 'replication/ownership/routing-table.ts',
-    find: 'this.#context.calls.tell(member.name, CallKind.RoutingTable, body)',
+    find: 'this.#context.calls.tell(member.name, CallKind.ROUTING_TABLE, body)',
     replace:
-      'this.#context.calls.tell(member.name, 250, body), this.#context.calls.tell(member.name, CallKind.RoutingTable, body)',
+      'this.#context.calls.tell(member.name, 250, body), this.#context.calls.tell(member.name, CallKind.ROUTING_TABLE, body)',
   },
 ]
 

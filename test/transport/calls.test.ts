@@ -4,10 +4,10 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { CallKind } from '../../src/generated/peer.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../src/lib/bytes.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { CallKind } from '../../src/model/call-kind.ts'
 import { Calls } from '../../src/transport/calls.ts'
 import { type Link, type LinkHandlers, Links } from '../../src/transport/links.ts'
 import { FakeClock, HostClock } from '../support/fake-clock.ts'
@@ -469,26 +469,26 @@ function crossing(kind: number, generation: number = 1) {
 }
 
 test('a batch joins the responses to the same member, and gets its response there', () => {
-  const { clock, a, b, back, own, asked, first } = crossing(CallKind.Batch)
-  a.handle(CallKind.Batch, (from, body, respond) => respond?.(Buffer.from(`${body} of ${from.name}`)))
+  const { clock, a, b, back, own, asked, first } = crossing(CallKind.BATCH)
+  a.handle(CallKind.BATCH, (from, body, respond) => respond?.(Buffer.from(`${body} of ${from.name}`)))
   clock.advance(10)
   assert.equal([first.outcome, asked], ['first', [{ outcome: 'batch of b', times: 1 }]])
   assert.equal([back.sent.length, own.sent.length], [1, 0])
-  ask(b, 'a', CallKind.Batch, 'without responses', 5000)
+  ask(b, 'a', CallKind.BATCH, 'without responses', 5000)
   clock.advance(10_000)
   assert.equal([back.sent.length, own.sent.length, back.closed], [1, 1, false])
 })
 
 test('other calls, and batches for another process, stay on the own connection', () => {
-  for (const { clock, own } of [crossing(8), crossing(CallKind.Batch, 2)]) {
+  for (const { clock, own } of [crossing(8), crossing(CallKind.BATCH, 2)]) {
     clock.advance(10)
     assert.is(own.sent.length, 1)
   }
 })
 
 test('a batch that has joined responses closes their connection after 3 s of silence', () => {
-  const { clock, a, back, atB, asked } = crossing(CallKind.Batch)
-  a.handle(CallKind.Batch, () => {})
+  const { clock, a, back, atB, asked } = crossing(CallKind.BATCH)
+  a.handle(CallKind.BATCH, () => {})
   clock.advance(2990)
   assert.not.ok(back.closed)
   clock.advance(20)
@@ -498,8 +498,8 @@ test('a batch that has joined responses closes their connection after 3 s of sil
 })
 
 test('a batch that has joined responses closes their connection when the own one ends', () => {
-  const { clock, a, back, atOwn } = crossing(CallKind.Batch)
-  a.handle(CallKind.Batch, () => {})
+  const { clock, a, back, atOwn } = crossing(CallKind.BATCH)
+  a.handle(CallKind.BATCH, () => {})
   clock.advance(10)
   atOwn.closed('peer dropped')
   assert.ok(back.closed)

@@ -4,10 +4,10 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { CallKind } from '../../src/generated/peer.ts'
 import { ByteReader } from '../../src/lib/bytes.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { CallKind } from '../../src/model/call-kind.ts'
 import { Calls } from '../../src/transport/calls.ts'
 import type { Link, PeerIdentity } from '../../src/transport/links.ts'
 import { Relay } from '../../src/transport/relay.ts'
@@ -238,11 +238,11 @@ test('a relayed call cannot contain another one, and a truncated one is refused'
   const { a, b, c, clock } = trio
   trio.open(a, c)
   trio.open(c, b)
-  const nested = trio.ask(a, 'b', 'x', CallKind.Relay)
+  const nested = trio.ask(a, 'b', 'x', CallKind.RELAY)
   clock.advance(10)
   assert.is(nested.outcome, 'unreachable')
   let failure: string | null = 'pending'
-  a.calls.call('c', CallKind.Relay, Buffer.from([1]), TIMEOUT_MS, (reason) => {
+  a.calls.call('c', CallKind.RELAY, Buffer.from([1]), TIMEOUT_MS, (reason) => {
     failure = reason
   })
   clock.advance(10)

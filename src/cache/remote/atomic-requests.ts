@@ -8,9 +8,9 @@
  * The response is `u8 0 | u32 length | result | timing`, or an error or refusal as for operations.
  */
 
+import { CallKind } from '../../generated/peer.ts'
 import { ByteWriter } from '../../lib/bytes.ts'
 import { block, bool, decode, encode, list, struct, text, u8, u16, u32, u48 } from '../../lib/layout.ts'
-import { CallKind } from '../../model/call-kind.ts'
 import { CacheError } from '../../model/errors.ts'
 import { databaseOf } from '../../model/stored-key.ts'
 import { Timing } from '../../model/timing.ts'
@@ -60,7 +60,7 @@ export class AtomicRequests {
     this.#router = router
     this.#executor = executor
     this.#runUnit = runUnit
-    calls.handle(CallKind.Function, (from, body, respond) => {
+    calls.handle(CallKind.FUNCTION, (from, body, respond) => {
       if (respond !== null) this.#serve(from.name, body, new Timing(clock).start(), respond)
     })
   }
@@ -69,7 +69,7 @@ export class AtomicRequests {
   run(request: AtomicRequest, slot: number): void {
     const { keys, ack, requester, room = null, timing = null, origin, stores, onResult, done } = request
     this.#router.run({
-      kind: CallKind.Function,
+      kind: CallKind.FUNCTION,
       slot,
       bytes: bytesOf(keys),
       timing,

@@ -2,7 +2,7 @@
  * Batch messages: the operations that were collected for one member, sent as one call.
  *
  *     call      u16 n | u48 time of sending, in ms since 1970 |
- *               n x (u16 slot | operation, as in a `CallKind.Operation` call)
+ *               n x (u16 slot | operation, as in a `CallKind.OPERATION` call)
  *     response  n x (u8 result | data), in the order of the call
  *       0 done      outcome, as in the response to a single operation
  *       1 value     u8 flags (1 JSON, 4 expires) | stamp | text writer |

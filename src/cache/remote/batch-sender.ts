@@ -23,9 +23,9 @@
  * replica again.
  */
 
+import { CallKind } from '../../generated/peer.ts'
 import { ByteReader, MalformedError } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
-import { CallKind } from '../../model/call-kind.ts'
 import { Entry } from '../../model/entry.ts'
 import type { Done } from '../../model/errors.ts'
 import { UNSHARDED_SLOT } from '../../model/slot.ts'
@@ -237,7 +237,7 @@ export class BatchSender {
     if (batch.kind !== 'acknowledged') this.#underWay.set(name, (this.#underWay.get(name) ?? 0) + 1)
     this.#context.calls.call(
       name,
-      CallKind.Batch,
+      CallKind.BATCH,
       batch.body(this.#context.hybrid.sentMs()),
       batch.kind === 'replica-read'
         ? this.#context.forwardTimeoutMs * COPY_TIMEOUT_SHARE

@@ -12,8 +12,8 @@
  * if it waits for the disk. Later operations on its slot are returned too, to keep their order.
  */
 
+import { CallKind } from '../../generated/peer.ts'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
-import { CallKind } from '../../model/call-kind.ts'
 import type { Done } from '../../model/errors.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
@@ -122,7 +122,7 @@ export class BatchServer {
     this.#context = context
     this.#executor = executor
     this.#disk = new DiskWait(context.store)
-    context.calls.handle(CallKind.Batch, (_from, body, respond) => {
+    context.calls.handle(CallKind.BATCH, (_from, body, respond) => {
       if (respond !== null) this.#serve(body, respond)
     })
   }

@@ -8,6 +8,7 @@
  */
 
 import type { SpeculatedCommand } from '../../collections/index.ts'
+import { CallKind } from '../../generated/peer.ts'
 import {
   block,
   bool,
@@ -25,7 +26,6 @@ import {
   u48,
   type ValueOf,
 } from '../../lib/layout.ts'
-import { CallKind } from '../../model/call-kind.ts'
 import { Delta } from '../../model/delta.ts'
 import { decodeDelta, encodeDelta } from '../../model/delta-codec.ts'
 import { Entry } from '../../model/entry.ts'
@@ -124,7 +124,7 @@ const partQuery: Layout<PartQuery> = {
  * end).
  */
 export const SCAN = fanOut(
-  CallKind.Scan,
+  CallKind.SCAN,
   partQuery,
   nullable(struct({ scannedTo: nullable(block), entries: list(u32, entryWithoutTags) })),
 )
@@ -135,19 +135,19 @@ export const SCAN = fanOut(
  */
 const cursorPage = struct({ end: u32, found: list(u32, struct({ position: u32, entry })) })
 /** Asks for about `count` keys of one database, starting at a cursor, for SCAN. */
-export const CURSOR_SCAN = fanOut(CallKind.CursorScan, struct({ cursor: u32, count: u32, database: u8 }), cursorPage)
+export const CURSOR_SCAN = fanOut(CallKind.CURSOR_SCAN, struct({ cursor: u32, count: u32, database: u8 }), cursorPage)
 /** Asks for the entries of all databases, starting at a cursor, from consecutive slots. */
-export const EXPORT = fanOut(CallKind.Export, u32, cursorPage)
+export const EXPORT = fanOut(CallKind.EXPORT, u32, cursorPage)
 
 /** Asks a member for the size of each database, counting only its primary slots. */
-export const SIZE = fanOut(CallKind.Size, nothing, list(u8, struct({ keys: f64, expiring: f64 })))
+export const SIZE = fanOut(CallKind.SIZE, nothing, list(u8, struct({ keys: f64, expiring: f64 })))
 /** Asks a member for a random key of one database from its primary slots. */
-export const RANDOM_KEY = fanOut(CallKind.RandomKey, u8, nullable(block))
+export const RANDOM_KEY = fanOut(CallKind.RANDOM_KEY, u8, nullable(block))
 /**
  * Asks a member to count its keys that begin with `prefix`, which includes the database prefix. If
  * `hashes` is not empty, only keys with one of these hashed tags are counted.
  */
-export const COUNT = fanOut(CallKind.Count, struct({ prefix: block, hashes: list(u8, f64) }), f64)
+export const COUNT = fanOut(CallKind.COUNT, struct({ prefix: block, hashes: list(u8, f64) }), f64)
 
 /**
  * A member's clocks: the highest version timestamp that it knows, and the time of its hybrid clock
@@ -161,33 +161,33 @@ export type Clocks = ValueOf<typeof clocks>
  * invalidation rule. The receiver then immediately invalidates all its existing entries that match
  * the rule.
  */
-export const CLOCK = call(CallKind.Clock, nullable(rule), clocks)
+export const CLOCK = call(CallKind.CLOCK, nullable(rule), clocks)
 /**
  * Deletes the entries of a database whose version timestamp is at most `stamp`. If `database`
  * equals `DATABASES`, all databases are flushed.
  */
-export const FLUSH = call(CallKind.Flush, struct({ stamp, database: u8 }), nothing)
-export const INVALIDATE = call(CallKind.Invalidate, rule, nothing)
+export const FLUSH = call(CallKind.FLUSH, struct({ stamp, database: u8 }), nothing)
+export const INVALIDATE = call(CallKind.INVALIDATE, rule, nothing)
 /**
  * Invalidates tags. `latest` is the highest version timestamp that any member has reported. The
  * timestamps in `rules` may be later, because they include a safety margin if a member was not
  * reached.
  */
 export const INVALIDATE_TAGS = call(
-  CallKind.InvalidateTags,
+  CallKind.INVALIDATE_TAGS,
   struct({ latest: stamp, rules: { write: encodeTagRules, read: decodeTagRules } }),
   nothing,
 )
 
 /** Delivers a message to the receiver's subscribers of a channel. Returns their number. */
-export const PUBLISH = call(CallKind.Publish, struct({ channel: block, message: block }), u32)
+export const PUBLISH = call(CallKind.PUBLISH, struct({ channel: block, message: block }), u32)
 /**
  * For WAIT: asks a primary how far back each of its replicas has all writes to the slots. The
  * response has one duration in ms per replica (see `wait-for-replicas.ts`). The response `null`
  * means that the caller must look up the primaries again and repeat the call.
  */
 export const WAIT = call(
-  CallKind.Wait,
+  CallKind.WAIT,
   struct({ wanted: u32, timeoutMs: u32, slots: list(u32, u16), generation: u48, ageMs: f64 }),
   nullable(list(u16, f64)),
 )
@@ -213,7 +213,7 @@ export type Locked = ValueOf<typeof locked>
  * member, and the receiver then cannot tell the caller from the connection.
  */
 export const LOCK = call(
-  CallKind.Lock,
+  CallKind.LOCK,
   struct({ id: text, waitMs: u32, ack: u8, keys: list(u32, block) }),
   reply(locked),
 )
@@ -257,7 +257,7 @@ export type SpeculationResponse = ValueOf<typeof speculationResponse>
  * collection is gone.
  */
 export const SPECULATE = call(
-  CallKind.Speculate,
+  CallKind.SPECULATE,
   struct({ id: text, speculations: list(u32, speculationRequest) }),
   reply(list(u32, speculationResponse)),
 )
@@ -280,7 +280,7 @@ export type LockedWrite = ValueOf<typeof lockedWrite>
  * collection that a delta applies to is gone.
  */
 export const UNLOCK = call(
-  CallKind.Unlock,
+  CallKind.UNLOCK,
   struct({ id: text, ack: u8, ackMs: u32, writes: list(u32, lockedWrite), idleKeys: list(u32, block) }),
   reply(nothing),
 )
@@ -297,7 +297,7 @@ const digest: Layout<string> = {
 const followers = list(u16, struct({ name: text, lagMs, backlogBytes: u48, incompleteSlots: u16 }))
 
 export const MEMBER_STATS = call(
-  CallKind.MemberStats,
+  CallKind.MEMBER_STATS,
   nothing,
   struct({
     ready: bool,
@@ -311,14 +311,14 @@ export const MEMBER_STATS = call(
   }),
 )
 /** Asks the receiver to leave the cluster permanently. */
-export const DECOMMISSION = call(CallKind.Decommission, nothing, nothing)
+export const DECOMMISSION = call(CallKind.DECOMMISSION, nothing, nothing)
 /**
  * Makes the receiver force a failover of the slots whose failover is waiting for an absent member.
  * Returns the number of these slots. See `Topology.forceFailover`.
  */
-export const FORCE_FAILOVER = call(CallKind.ForceFailover, nothing, u32)
+export const FORCE_FAILOVER = call(CallKind.FORCE_FAILOVER, nothing, u32)
 /** Asks when and why the receiver has removed a stored key. The response is JSON. */
-export const REMOVAL = call<Buffer, Removal>(CallKind.Removal, rest, {
+export const REMOVAL = call<Buffer, Removal>(CallKind.REMOVAL, rest, {
   write: (writer, removal) => writer.raw(Buffer.from(JSON.stringify(removal))),
   read: (reader) => JSON.parse(rest.read(reader).toString()),
 })

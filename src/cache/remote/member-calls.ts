@@ -2,8 +2,9 @@
  * Member calls: calls to other members with typed requests and responses. `call-table.ts` lists
  * them.
  */
+
+import type { CallKind } from '../../generated/peer.ts'
 import { decode, encode, type Layout } from '../../lib/layout.ts'
-import type { CallKind } from '../../model/call-kind.ts'
 import type { CacheCalls } from '../ownership.ts'
 
 export interface Call<Request, Response> {

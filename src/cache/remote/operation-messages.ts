@@ -3,11 +3,11 @@
  * `MalformedError`. The primary converts a time to live to an expiry time by its own clock.
  */
 
+import { CallKind } from '../../generated/peer.ts'
 import { ByteReader, ByteWriter, copyBytes, MalformedError } from '../../lib/bytes.ts'
 import { codes } from '../../lib/codes.ts'
 import { type Layout, nullable } from '../../lib/layout.ts'
 import { NameCache } from '../../lib/name-cache.ts'
-import { CallKind } from '../../model/call-kind.ts'
 import { Entry } from '../../model/entry.ts'
 import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
 import { CacheError, ERRORS, type ErrorCode } from '../../model/errors.ts'
@@ -41,7 +41,7 @@ const HAS_ROOM = 0x8000
 const PLAIN_BYTES = 14
 
 /**
- * A call of kind `CallKind.Operation` or `CallKind.Transaction`:
+ * A call of kind `CallKind.OPERATION` or `CallKind.TRANSACTION`:
  *
  *     u16 slot | u32 ms to wait | [u32 n, for a transaction] | n x operation |
  *     u48 time of sending, in ms since 1970 | u48 count of the response window
@@ -58,7 +58,7 @@ export function encodeRequest(
   writer: ByteWriter = new ByteWriter(),
 ): Buffer {
   writer.u16(slot).u32(Math.max(0, patienceMs))
-  if (kind === CallKind.Transaction) writer.u32(operations.length)
+  if (kind === CallKind.TRANSACTION) writer.u32(operations.length)
   for (const operation of operations) writeOperation(writer, operation)
   return writer.u48(sentMs).u48(heardBytes).view()
 }
@@ -87,7 +87,7 @@ export function decodeRequest(kind: CallKind, body: Buffer): DecodedRequest {
   const slot = reader.u16()
   const timeoutMs = reader.u32()
   const operations: Operation[] = []
-  for (let left = kind === CallKind.Transaction ? reader.u32() : 1; left > 0; left--)
+  for (let left = kind === CallKind.TRANSACTION ? reader.u32() : 1; left > 0; left--)
     operations.push(readOperation(reader, new Operation()))
   return { kind, slot, timeoutMs, operations, sentMs: reader.u48(), heardBytes: reader.u48() }
 }

@@ -4,8 +4,8 @@
  * member, and to read that member's response.
  */
 
+import { CallKind } from '../../generated/peer.ts'
 import { type ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
-import { CallKind } from '../../model/call-kind.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import type { Timing } from '../../model/timing.ts'
 import { type Executor, type Finished, reportOutcome } from '../execute/executor.ts'
@@ -96,7 +96,7 @@ function partsOf(kind: CallKind, list: readonly Operation[], slot: number) {
     bytes: list.reduce((sum, operation) => sum + operation.bytes, 0),
     timing: first?.timing ?? null,
     requester: requesterOf(list),
-    room: (kind === CallKind.Operation ? first : list.find(returnsValue))?.room ?? null,
+    room: (kind === CallKind.OPERATION ? first : list.find(returnsValue))?.room ?? null,
     writes: list.some(({ code }) => operationRow(code)?.writes),
     possiblyApplied: false,
     encode: (patienceMs: number, sentMs: number, heardBytes: number, writer: ByteWriter) =>
@@ -119,7 +119,7 @@ export function operationRequest(
     if (error === null) report(null, outcome)
     else report(error, null)
   }
-  const request: RemoteRequest = Object.assign(partsOf(CallKind.Operation, [operation], slot), {
+  const request: RemoteRequest = Object.assign(partsOf(CallKind.OPERATION, [operation], slot), {
     isIdempotent: isIdempotent(operation),
     madeRoom: (bytes: number) => operation.madeRoom(bytes),
     execute: (confirmMs: number) => executor.run(operation, slot, confirmMs, finish),
@@ -141,7 +141,7 @@ export function transactionRequest(
   each: OnOutcome,
   done: Finished,
 ): RemoteRequest {
-  const parts = partsOf(CallKind.Transaction, list, slot)
+  const parts = partsOf(CallKind.TRANSACTION, list, slot)
   const finish: Finished = (error) => done(error !== null && request.possiblyApplied ? doubted(error) : error)
   const request: RemoteRequest = Object.assign(parts, {
     // A transaction with writes may be resent only if it consists of idempotent SETs. In a second
@@ -174,7 +174,7 @@ export function peerRequest(
 ): Request {
   const parts = partsOf(kind, operations, slot)
   const execute = (confirmMs: number): void => {
-    if (kind === CallKind.Transaction && !window.admits(heardBytes) && operations.some(returnsValue)) {
+    if (kind === CallKind.TRANSACTION && !window.admits(heardBytes) && operations.some(returnsValue)) {
       respond(encodeWindowFull(window.sentBytes))
       return
     }
@@ -185,7 +185,7 @@ export function peerRequest(
       window.sent(windowBytes)
       out.recycle()
     }
-    if (kind === CallKind.Operation) {
+    if (kind === CallKind.OPERATION) {
       executor.run(operations[0] as Operation, slot, confirmMs, (error, outcome) => {
         if (outcome !== null) writeOutcome(out, outcome)
         done(error)

@@ -12,10 +12,10 @@
  * primary may redirect requests before this member has learned that it is the new primary.
  */
 
+import { CallKind } from '../../generated/peer.ts'
 import { buffers, MIN_POOLED_BYTES } from '../../lib/buffer-pool.ts'
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
-import { CallKind } from '../../model/call-kind.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { Timing } from '../../model/timing.ts'
@@ -106,7 +106,7 @@ export class RequestRouter {
     this.#windows = new SendWindows(context.clock)
     this.#wakeSoon = coalesced(context.clock, 'soon', () => this.retryQueued())
     this.#wakeLater = coalesced(context.clock, QUEUE_RETRY_MS, () => this.retryQueued())
-    for (const kind of [CallKind.Operation, CallKind.Transaction]) {
+    for (const kind of [CallKind.OPERATION, CallKind.TRANSACTION]) {
       context.calls.handle(kind, (from, body, respond) => {
         if (respond === null) return
         if (body.length < MIN_POOLED_BYTES) {
@@ -265,7 +265,7 @@ export class RequestRouter {
     // A transaction or script that has waited in the queue holds no response memory, so it must
     // reserve some now. Otherwise all queued requests would produce their results at once when
     // their slot becomes available, and could exceed the memory limit of clients.
-    if (waited && remote !== null && remote.kind !== CallKind.Operation && remote.room?.take(UNKNOWN_BYTES) === false) {
+    if (waited && remote !== null && remote.kind !== CallKind.OPERATION && remote.room?.take(UNKNOWN_BYTES) === false) {
       this.runWithRoom(remote, UNKNOWN_BYTES)
       return
     }

@@ -6,8 +6,8 @@
  * covers only one member, as in Redis Cluster.
  */
 import type { Cluster, MemberCall } from '../../cache/cache.ts'
+import { CallKind } from '../../generated/peer.ts'
 import { block, list, rest, u32 } from '../../lib/layout.ts'
-import { CallKind } from '../../model/call-kind.ts'
 import { type Done, mapDone } from '../../model/errors.ts'
 import { argumentsOf } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
@@ -23,7 +23,7 @@ import { type CommandTable, resolveCommand } from '../table/command-table.ts'
  * that member's result.
  */
 const PART: MemberCall<readonly Buffer[], Buffer> = {
-  kind: CallKind.CommandPart,
+  kind: CallKind.COMMAND_PART,
   request: list(u32, block),
   response: rest,
 }

@@ -12,10 +12,10 @@
 
 import { hash } from 'node:crypto'
 import type { Cache, Cluster, MemberCall } from '../../cache/cache.ts'
+import { CallKind } from '../../generated/peer.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { block, list, text, u32 } from '../../lib/layout.ts'
 import { forEachInSlices } from '../../lib/time-slice.ts'
-import { CallKind } from '../../model/call-kind.ts'
 import { parseScript, type Script } from '../../scripting/index.ts'
 import { MemberSync } from '../member-sync.ts'
 import { MEMBER_CHANNEL } from '../session/pubsub.ts'
@@ -40,7 +40,7 @@ const FLUSH = 0x46
  * scripts.
  */
 const LOADED_SCRIPTS: MemberCall<readonly string[], readonly Buffer[]> = {
-  kind: CallKind.LoadedScripts,
+  kind: CallKind.LOADED_SCRIPTS,
   request: list(u32, text),
   response: list(u32, block),
 }

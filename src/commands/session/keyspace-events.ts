@@ -11,8 +11,8 @@
  * Unlike in Redis, a subscriber gets events only for keys that its user may read.
  */
 import type { Cache, MemberCall } from '../../cache/cache.ts'
+import { CallKind } from '../../generated/peer.ts'
 import { checked, struct, text, u48 } from '../../lib/layout.ts'
-import { CallKind } from '../../model/call-kind.ts'
 import type { ChangeListener, KeyEvent } from '../../model/key-event.ts'
 import { MemberSync } from '../member-sync.ts'
 import type { PubSub } from './pubsub.ts'
@@ -42,7 +42,7 @@ const SETTING = struct<Setting>({ flags: text, ms: checked(u48, 'the time of a s
  * The call by which two members reconcile `notify-keyspace-events`: the request has the caller's
  * setting, and the response has the newer of the two members' settings.
  */
-const EXCHANGE: MemberCall<Setting, Setting> = { kind: CallKind.KeyspaceEvents, request: SETTING, response: SETTING }
+const EXCHANGE: MemberCall<Setting, Setting> = { kind: CallKind.KEYSPACE_EVENTS, request: SETTING, response: SETTING }
 
 type Members = Pick<Cache, 'cluster' | 'topology' | 'nowMs'>
 

@@ -12,9 +12,9 @@
  * values, until the tracked clients are certain to have been closed.
  */
 import type { Cache, MemberCall } from '../../cache/cache.ts'
+import { CallKind } from '../../generated/peer.ts'
 import { type Clock, coalesced, type Timer } from '../../lib/clock.ts'
 import { block, list, nullable, struct, text, u32, u48 } from '../../lib/layout.ts'
-import { CallKind } from '../../model/call-kind.ts'
 import { type Done, mapDone } from '../../model/errors.ts'
 import { deliver, type ReceiverLink, type TrackedClient, type TrackedSession, userOf } from './tracked-client.ts'
 
@@ -83,7 +83,7 @@ export interface Whereabouts {
 }
 
 const FIND: MemberCall<number, Whereabouts | null> = {
-  kind: CallKind.FindClient,
+  kind: CallKind.FIND_CLIENT,
   request: u48,
   response: nullable(struct({ member: text, user: text })),
 }
@@ -93,7 +93,7 @@ const FIND: MemberCall<number, Whereabouts | null> = {
  * lists the REDIRECT targets there that have disconnected or refused an invalidation.
  */
 const REPORT: MemberCall<Report, readonly number[]> = {
-  kind: CallKind.Invalidations,
+  kind: CallKind.INVALIDATIONS,
   request: struct({
     from: u48,
     receivers: list(u32, u48),

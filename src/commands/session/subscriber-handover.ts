@@ -8,9 +8,9 @@
  * messages are queued. Keyspace notifications are not held back.
  */
 import type { Cache, Cluster, MemberCall } from '../../cache/cache.ts'
+import { CallKind } from '../../generated/peer.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import { bool, nothing, struct, text, u32 } from '../../lib/layout.ts'
-import { CallKind } from '../../model/call-kind.ts'
 
 /**
  * How long publishing is held back at most while the subscribers of a stopping member reconnect. A
@@ -27,11 +27,11 @@ export const MAX_QUEUED_BYTES = 4 * 1024 * 1024
 const MESSAGE_OVERHEAD_BYTES = 1024
 
 const HOLD: MemberCall<{ readonly member: string; readonly holds: boolean }, void> = {
-  kind: CallKind.HoldMessages,
+  kind: CallKind.HOLD_MESSAGES,
   request: struct({ member: text, holds: bool }),
   response: nothing,
 }
-const COUNT: MemberCall<void, number> = { kind: CallKind.Subscriptions, request: nothing, response: u32 }
+const COUNT: MemberCall<void, number> = { kind: CallKind.SUBSCRIPTIONS, request: nothing, response: u32 }
 
 /** What the handover needs to know about the clients of this member. */
 export interface Subscribers {

@@ -8,12 +8,12 @@
  * read in time slices.
  */
 import type { Cluster, MemberCall } from '../../cache/cache.ts'
+import { CallKind } from '../../generated/peer.ts'
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { matchesGlob } from '../../lib/glob.ts'
 import { block, list, nullable, oneOf, rest, struct, u32 } from '../../lib/layout.ts'
 import { forEachInSlices } from '../../lib/time-slice.ts'
-import { CallKind } from '../../model/call-kind.ts'
 import { CacheError, type Done, mapDone } from '../../model/errors.ts'
 import type { ChannelKind, PubSub } from './pubsub.ts'
 
@@ -36,7 +36,7 @@ interface CountQuery {
 
 /** The call that asks a member for the number of its subscribers of each channel. */
 const SUBSCRIBERS: MemberCall<CountQuery, readonly number[]> = {
-  kind: CallKind.Subscribers,
+  kind: CallKind.SUBSCRIBERS,
   request: struct({ kind: oneOf(['channel', 'shard'] as const), channels: list(u32, block) }),
   response: list(u32, u32),
 }
@@ -45,7 +45,7 @@ const SUBSCRIBERS: MemberCall<CountQuery, readonly number[]> = {
  * length. The response is `null` if they exceed `MAX_REPORT_BYTES`.
  */
 const NAMES: MemberCall<NameQuery, Buffer | null> = {
-  kind: CallKind.SubscribedNames,
+  kind: CallKind.SUBSCRIBED_NAMES,
   request: struct({ kind: oneOf(['channel', 'shard', 'pattern'] as const), matching: nullable(block) }),
   response: nullable(rest),
 }

@@ -4,8 +4,8 @@
  */
 
 import type { CacheCalls, ClusterInfo, Topology } from '../../cache/index.ts'
+import { CallKind } from '../../generated/peer.ts'
 import { type Clock, type Timer, untilNext } from '../../lib/clock.ts'
-import { CallKind } from '../../model/call-kind.ts'
 import { isLive } from '../../model/member-state.ts'
 import type { MissProjection } from '../../model/miss-projection.ts'
 import type { ResizeCommand } from '../memory-advice.ts'
@@ -102,7 +102,7 @@ export class Monitor {
   constructor(parts: MonitorParts) {
     this.#parts = parts
     this.#history = new History(parts.bounds)
-    parts.calls.handle(CallKind.Monitor, (from, body, respond) => {
+    parts.calls.handle(CallKind.MONITOR, (from, body, respond) => {
       const afterStep = Number(body.toString())
       const yours = afterStep === 0 ? (this.#others.get(from.name)?.samples ?? []) : []
       respond?.(Buffer.from(JSON.stringify({ ...this.#ownFigures(afterStep), yours } satisfies Answer)))
@@ -158,7 +158,7 @@ export class Monitor {
     for (const name of names) {
       const known = this.#others.get(name)?.samples ?? []
       const after = String(known.at(-1)?.[0] ?? 0)
-      calls.call(name, CallKind.Monitor, Buffer.from(after), ASK_MS, (_failure, body) => {
+      calls.call(name, CallKind.MONITOR, Buffer.from(after), ASK_MS, (_failure, body) => {
         if (body !== null) {
           const { yours, ...figures } = JSON.parse(body.toString()) as Answer
           this.#history.restore(yours)

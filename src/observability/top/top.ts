@@ -5,8 +5,8 @@
  */
 
 import type { CacheCalls, ClusterInfo } from '../../cache/index.ts'
+import { CallKind } from '../../generated/peer.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
-import { CallKind } from '../../model/call-kind.ts'
 import { isLive } from '../../model/member-state.ts'
 import type { MissProjection } from '../../model/miss-projection.ts'
 import type { MissReason } from '../../model/removal-reason.ts'
@@ -40,7 +40,7 @@ export class Top {
     this.#parts = parts
     this.#traffic = new Traffic(parts)
     this.#survey = new Survey(parts)
-    parts.calls.handle(CallKind.Top, (_from, _body, respond) =>
+    parts.calls.handle(CallKind.TOP, (_from, _body, respond) =>
       respond?.(Buffer.from(JSON.stringify(this.#ownFigures()))),
     )
   }
@@ -64,7 +64,7 @@ export class Top {
     }
     finish()
     for (const { name } of others) {
-      calls.call(name, CallKind.Top, NO_BYTES, ASK_MS, (_failure, body) => {
+      calls.call(name, CallKind.TOP, NO_BYTES, ASK_MS, (_failure, body) => {
         if (body === null) missing.push(name)
         else heard.push(JSON.parse(body.toString()) as MemberTop)
         finish()

@@ -1,22 +1,11 @@
-/**
- * Conflicts: resolves a split brain. After a partition or a pause, a deposed primary may have
- * acknowledged writes that the winning history of the slot lacks.
- *
- * The values of these writes are lost, because the deposed primary's copy is replaced. But the
- * deposed primary sends the written keys to the slot's new primary (the owner). The owner evicts
- * these keys, because its own values for them may be older than a write that a client relies on.
- * Keys that the eviction policy protects stay as they are.
- *
- * A partition into two equal halves is a special case, because neither side has a majority. If the
- * owner has written nothing since the histories forked, its response says so, and the deposed
- * primary takes the slot back.
- */
-import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import * as proto from '../../generated/peer.ts'
+import { CallKind } from '../../generated/peer.ts'
 import { coalesced } from '../../lib/clock.ts'
-import { CallKind } from '../../model/call-kind.ts'
+import { atMost, decode, encode } from '../../lib/protobuf.ts'
 import { Entry } from '../../model/entry.ts'
 import { MAX_KEY_BYTES } from '../../model/entry-codec.ts'
 import type { InvalidationRule } from '../../model/invalidation-rule.ts'
+import { slotsFromProto, slotsToProto } from '../../model/proto-values.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { DATABASES, databaseOf, leaseKey } from '../../model/stored-key.ts'
@@ -110,7 +99,7 @@ export class Conflicts {
     this.#parts = parts
     this.log = new WriteLog(() => Math.min(MAX_WRITE_LOG_BYTES, context.store.capacityBytes * WRITE_LOG_SHARE))
     this.#collectSoon = coalesced(context.clock, 'soon', () => this.#collect())
-    context.calls.handle(CallKind.ConflictingKeys, (_from, body, respond) => respond?.(this.#receive(body)))
+    context.calls.handle(CallKind.CONFLICTING_KEYS, (_from, body, respond) => respond?.(this.#receive(body)))
   }
 
   /**
@@ -231,14 +220,13 @@ export class Conflicts {
     const parts = this.#nextParts(slots.retainAll(owner.slots))
     const done = (_failure: string | null, response: Buffer | null): void => {
       this.#isSending = false
-      const reader = response === null ? null : new ByteReader(response)
-      const [applied, idle] = reader === null ? [] : [SlotSet.decode(reader), SlotSet.decode(reader)]
-      if (applied !== undefined && idle !== undefined && this.#settle(parts, applied, idle))
-        clock.soon(() => this.#send())
+      if (response === null) return
+      const { applied, idle } = decode(proto.ConflictingKeysResponse, response)
+      if (this.#settle(parts, slotsFromProto(applied), slotsFromProto(idle))) clock.soon(() => this.#send())
     }
     this.#isSending = true
     if (owner.name === self().name) done(null, this.#receive(encodeParts(parts)))
-    else relayedCalls.call(owner.name, CallKind.ConflictingKeys, encodeParts(parts), CALL_TIMEOUT_MS, done)
+    else relayedCalls.call(owner.name, CallKind.CONFLICTING_KEYS, encodeParts(parts), CALL_TIMEOUT_MS, done)
   }
 
   #nextParts(slots: SlotSet): Part[] {
@@ -318,10 +306,7 @@ export class Conflicts {
     counts.dropped += this.droppedTotal
     if (counts.evicted + counts.dropped + counts.wholeSlots > 0)
       logger.warn(counts, 'a deposed primary has written keys: evicted here, or its writes are dropped if protected')
-    const writer = new ByteWriter(64)
-    applied.encode(writer)
-    idle.encode(writer)
-    return writer.toBuffer()
+    return encode(proto.ConflictingKeysResponse, { applied: slotsToProto(applied), idle: slotsToProto(idle) })
   }
 
   #evictKey(key: Buffer, slot: number): void {
@@ -355,32 +340,16 @@ export class Conflicts {
   }
 }
 
-/**
- * A special value for the number of keys in a message. It means that all keys of the slot conflict.
- */
-const ALL_KEYS = 0xffff
-
-/**
- * Encodes the conflicting keys of several slots. Each slot is written as: u16 slot | u48 time at
- * which the two primaries diverged | u16 number of keys | the keys, each after its length.
- */
 function encodeParts(parts: readonly Part[]): Buffer {
-  const writer = new ByteWriter(1024)
-  for (const { slot, forkStampMs, keys } of parts) {
-    writer.u16(slot).u48(forkStampMs)
-    writer.u16(keys === 'all' ? ALL_KEYS : keys.length)
-    if (keys !== 'all') for (const key of keys) writer.block(key)
-  }
-  return writer.toBuffer()
+  return encode(proto.ConflictingKeysRequest, {
+    parts: parts.map(({ keys, ...part }) => ({ ...part, keys: keys === 'all' ? [] : keys, isAll: keys === 'all' })),
+  })
 }
 
 /** Throws a `MalformedError` if the body is invalid. */
 function decodeParts(body: Buffer): Part[] {
-  const parts: Part[] = []
-  for (const reader = new ByteReader(body); reader.remaining > 0; ) {
-    const [slot, forkStampMs, count] = [reader.u16() % SLOT_COUNT, reader.u48(), reader.u16()]
-    const keys = count === ALL_KEYS ? 'all' : Array.from({ length: count }, () => reader.block(MAX_KEY_BYTES))
-    parts.push({ slot, forkStampMs, keys })
-  }
-  return parts
+  return decode(proto.ConflictingKeysRequest, body).parts.map(({ slot, forkStampMs, keys, isAll }) => {
+    for (const key of keys) atMost(key.length, MAX_KEY_BYTES, 'the length of a key')
+    return { slot: atMost(slot, SLOT_COUNT - 1, 'a slot'), forkStampMs, keys: isAll ? 'all' : keys }
+  })
 }

@@ -1,15 +1,11 @@
-/**
- * Messages about slots between members. Bodies are read with `ByteReader`, which throws
- * `MalformedError`. Fields after the last known one are ignored, so that later versions can add
- * some.
- */
-import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import { decodeRule, encodeRule, type InvalidationRule } from '../../model/invalidation-rule.ts'
+import * as proto from '../../generated/peer.ts'
+import { atMost, decode, encode } from '../../lib/protobuf.ts'
+import type { InvalidationRule } from '../../model/invalidation-rule.ts'
+import { ruleFromProto, ruleToProto, slotsFromProto, slotsToProto, stampFromProto } from '../../model/proto-values.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
-import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
 import { compareStamps, type Stamp } from '../../model/version.ts'
-import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
+import { type Term, termFromProto, termToProto } from '../../placement/index.ts'
 
 /**
  * The routing table that a member publishes. It lists the slots of which the member has an in-sync
@@ -24,40 +20,44 @@ export interface RoutingTableMessage {
 }
 
 export function encodeTable(table: RoutingTableMessage): Buffer {
-  const writer = new ByteWriter(8 * 1024).u48(table.version).u48(table.primaryVersion)
-  table.complete.encode(writer)
-  encodeTerms(writer, table.primaries)
-  writer.u32(table.rules.length)
-  for (const rule of table.rules) encodeRule(writer, rule)
-  return writer.toBuffer()
+  return encode(proto.RoutingTable, {
+    version: table.version,
+    primaryVersion: table.primaryVersion,
+    rules: table.rules.map(ruleToProto),
+    complete: slotsToProto(table.complete),
+    primaries: termsToProto(table.primaries),
+  })
 }
 
 export function decodeTable(body: Buffer): RoutingTableMessage {
-  const reader = new ByteReader(body)
-  const version = reader.u48()
-  const primaryVersion = reader.u48()
-  const complete = SlotSet.decode(reader)
-  const primaries = decodeTerms(reader)
-  const rules: InvalidationRule[] = []
-  for (let left = reader.u32(); left > 0; left--) rules.push(decodeRule(reader))
-  return { version, primaryVersion, rules, complete, primaries }
-}
-
-export function encodeTerms(writer: ByteWriter, terms: ReadonlyMap<Term, SlotSet>): ByteWriter {
-  writer.u16(terms.size)
-  for (const [term, slots] of terms) {
-    encodeTerm(writer, term)
-    slots.encode(writer)
+  const table = decode(proto.RoutingTable, body)
+  return {
+    version: table.version,
+    primaryVersion: table.primaryVersion,
+    rules: table.rules.map(ruleFromProto),
+    complete: slotsFromProto(table.complete),
+    primaries: termsFromProto(table.primaries),
   }
-  return writer
 }
 
-export function decodeTerms(reader: ByteReader): Map<Term, SlotSet> {
+export function encodeTerms(terms: ReadonlyMap<Term, SlotSet>): Buffer {
+  return encode(proto.Terms, { terms: termsToProto(terms) })
+}
+
+export function decodeTerms(body: Buffer): Map<Term, SlotSet> {
+  return termsFromProto(decode(proto.Terms, body).terms)
+}
+
+function termsToProto(terms: ReadonlyMap<Term, SlotSet>): proto.TermSlots[] {
+  return Array.from(terms, ([term, slots]) => ({ term: termToProto(term), slots: slotsToProto(slots) }))
+}
+
+function termsFromProto(groups: readonly proto.TermSlots[]): Map<Term, SlotSet> {
+  atMost(groups.length, SLOT_COUNT, 'the number of terms')
   const terms = new Map<Term, SlotSet>()
-  const count = Math.min(reader.u16(), SLOT_COUNT)
-  for (let i = 0; i < count; i++) {
-    const term = decodeTerm(reader)
-    const slots = SlotSet.decode(reader)
+  for (const group of groups) {
+    const term = termFromProto(group.term)
+    const slots = slotsFromProto(group.slots)
     // Two members that transfer slots in the same millisecond can create equal terms, so the slots
     // of a repeated term are merged.
     terms.set(term, terms.get(term)?.addAll(slots) ?? slots)
@@ -66,13 +66,11 @@ export function decodeTerms(reader: ByteReader): Map<Term, SlotSet> {
 }
 
 export function encodeSlotSet(slots: SlotSet): Buffer {
-  const writer = new ByteWriter(64)
-  slots.encode(writer)
-  return writer.toBuffer()
+  return encode(proto.Slots, slotsToProto(slots))
 }
 
 export function decodeSlotSet(body: Buffer): SlotSet {
-  return SlotSet.decode(new ByteReader(body))
+  return slotsFromProto(decode(proto.Slots, body))
 }
 
 /**
@@ -104,11 +102,6 @@ export interface SlotStatus {
   readonly seenStampMs: number
 }
 
-const HAS_TERM = 1
-const HAS_COPY = 2
-const IS_COMPLETE = 4
-const IS_RESTORED = 8
-
 interface StatusGroup {
   readonly status: SlotStatus
   readonly slots: SlotSet
@@ -126,18 +119,25 @@ export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => Slo
     if (group === undefined) byTerm.set(term, [...groups, { status, slots: SlotSet.of([slot]) }])
     else group.slots.add(slot)
   }
-  const groups = [...byTerm.values()].flat()
-  const writer = new ByteWriter(1024).u16(groups.length)
-  for (const { status, slots: grouped } of groups) {
-    const { term, copy, seenStampMs } = status
-    const state =
-      copy === null ? 0 : HAS_COPY | (copy.isComplete ? IS_COMPLETE : 0) | (copy.isRestored ? IS_RESTORED : 0)
-    writer.u8(state | (term === null ? 0 : HAS_TERM)).u48(seenStampMs)
-    if (term !== null) encodeTerm(writer, term)
-    if (copy !== null) encodeTerm(encodeStamp(writer, copy.position), copy.term)
-    grouped.encode(writer)
+  return encode(proto.SlotStatuses, { statuses: [...byTerm.values()].flat().map(statusToProto) })
+}
+
+function statusToProto({ status: { term, copy, seenStampMs }, slots }: StatusGroup): proto.SlotStatus {
+  return {
+    slots: slotsToProto(slots),
+    term: term === null ? undefined : termToProto(term),
+    copy: copy === null ? undefined : { ...copy, term: termToProto(copy.term) },
+    seenStampMs,
   }
-  return writer.toBuffer()
+}
+
+function statusFromProto({ term, copy, seenStampMs }: proto.SlotStatus): SlotStatus {
+  return {
+    term: term === undefined ? null : termFromProto(term),
+    copy:
+      copy === undefined ? null : { ...copy, term: termFromProto(copy.term), position: stampFromProto(copy.position) },
+    seenStampMs,
+  }
 }
 
 function isSameStatus({ term, copy, seenStampMs }: SlotStatus, other: SlotStatus): boolean {
@@ -174,18 +174,9 @@ export class SlotStatuses {
 }
 
 export function decodeSlotStatus(body: Buffer): SlotStatuses {
-  const reader = new ByteReader(body)
+  const groups = decode(proto.SlotStatuses, body).statuses
+  atMost(groups.length, SLOT_COUNT, 'the number of statuses')
   const statuses = new SlotStatuses()
-  const count = Math.min(reader.u16(), SLOT_COUNT)
-  for (let i = 0; i < count; i++) {
-    const [flags, seenStampMs] = [reader.u8(), reader.u48()]
-    const term = (flags & HAS_TERM) === 0 ? null : decodeTerm(reader)
-    const [isComplete, isRestored] = [(flags & IS_COMPLETE) !== 0, (flags & IS_RESTORED) !== 0]
-    const copy =
-      (flags & HAS_COPY) === 0
-        ? null
-        : { position: decodeStamp(reader), term: decodeTerm(reader), isComplete, isRestored }
-    statuses.add({ term, copy, seenStampMs }, SlotSet.decode(reader))
-  }
+  for (const group of groups) statuses.add(statusFromProto(group), slotsFromProto(group.slots))
   return statuses
 }

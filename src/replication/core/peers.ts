@@ -2,7 +2,7 @@
  * What replication needs of the connections between members. `node.ts` passes `Links` and `Calls`,
  * tests pass fakes.
  */
-import type { CallKind } from '../../model/call-kind.ts'
+import type { CallKind } from '../../generated/peer.ts'
 export interface PeerIdentity {
   readonly name: string
   readonly generation: number

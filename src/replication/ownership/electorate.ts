@@ -1,25 +1,4 @@
-/**
- * Electorate: a primary holds the majority lease for a slot while a quorum of members (the voters)
- * confirms that it owns the slot. This file decides which sets of confirmations are a quorum.
- *
- * A quorum is more than half of all voters, or all voters that may be running. The second rule lets
- * a single member keep writing while the cluster is scaled up to three, or while the other member
- * of a pair restarts.
- *
- * Any two quorums must have a member in common. These rules ensure that even while the set of
- * voters changes, and members learn of the change at different times:
- *
- * - Each confirmation carries its sender's list of voters. A primary counts its quorum over the
- *   union of these lists.
- * - A new voter adds to the size of the electorate at once. Its confirmations count towards a
- *   majority only after most earlier voters have it on their lists, and the leases that they
- *   confirmed before that have ended.
- * - A voter that is removed still adds to the size until the leases that it confirmed have ended.
- * - A process that has just started counts as a new voter, because it does not know which slots its
- *   predecessor has confirmed to which primary. Its vote is still safe in a quorum of all running
- *   voters, because that quorum includes any such primary.
- */
-import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import type * as proto from '../../generated/peer.ts'
 import type { ListedVoters } from '../core/context.ts'
 import { PROMISE_MS } from '../options.ts'
 
@@ -129,23 +108,10 @@ export function quorumUntilMs({ byName, isLoaded }: Voters, votes: readonly Vote
   return Math.max(mostUntilMs, allUntilMs)
 }
 
-const MAY_RUN = 1
-const IS_NEW = 2
-
-export function encodeVoters(writer: ByteWriter, { byName, isLoaded }: Voters): ByteWriter {
-  writer.u8(isLoaded ? 1 : 0).u16(byName.size)
-  for (const [name, { mayRun, isNew }] of byName) writer.text(name).u8((mayRun ? MAY_RUN : 0) | (isNew ? IS_NEW : 0))
-  return writer
+export function votersToProto({ byName, isLoaded }: Voters): proto.Voters {
+  return { voters: Array.from(byName, ([name, { mayRun, isNew }]) => ({ name, mayRun, isNew })), isLoaded }
 }
 
-/** Throws a `MalformedError` if the bytes are invalid. */
-export function decodeVoters(reader: ByteReader): Voters {
-  const isLoaded = reader.u8() === 1
-  const byName = new Map<string, Voter>()
-  for (let left = reader.u16(); left > 0; left--) {
-    const name = reader.text()
-    const flags = reader.u8()
-    byName.set(name, { mayRun: (flags & MAY_RUN) !== 0, isNew: (flags & IS_NEW) !== 0 })
-  }
-  return { byName, isLoaded }
+export function votersFromProto({ voters, isLoaded }: proto.Voters): Voters {
+  return { byName: new Map(voters.map(({ name, mayRun, isNew }) => [name, { mayRun, isNew }])), isLoaded }
 }

@@ -25,8 +25,10 @@
  */
 
 import assert from 'node:assert/strict'
-import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import { CallKind } from '../../model/call-kind.ts'
+import * as proto from '../../generated/peer.ts'
+import { CallKind } from '../../generated/peer.ts'
+import { decode, encode } from '../../lib/protobuf.ts'
+import { slotsFromProto, slotsToProto } from '../../model/proto-values.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, laterStamp, ZERO_STAMP } from '../../model/version.ts'
@@ -180,9 +182,9 @@ export class Failover {
     this.#parts = parts
     const { table } = context
     const { streams, volume } = parts
-    context.calls.handle(CallKind.SlotStatus, (_from, body, respond) => {
-      const reader = new ByteReader(body)
-      const [slots, orphaned] = [SlotSet.decode(reader), SlotSet.decode(reader)]
+    context.calls.handle(CallKind.SLOT_STATUS, (_from, body, respond) => {
+      const request = decode(proto.SlotStatusRequest, body)
+      const [slots, orphaned] = [slotsFromProto(request.slots), slotsFromProto(request.orphaned)]
       // The caller is about to take over the slots in `orphaned`, and chooses the best copy based
       // on this response. So this member stops acknowledging the old primary's writes for a while,
       // like a voter in Raft. Otherwise the old primary could confirm writes that the new primary
@@ -292,10 +294,9 @@ export class Failover {
   }
 
   #queryOne(name: string, slots: SlotSet, timeoutMs: number, done: (statuses: SlotStatuses | null) => void): void {
-    const writer = new ByteWriter(64)
-    slots.encode(writer)
-    this.#orphaned().retainAll(slots).encode(writer)
-    this.#context.relayedCalls.call(name, CallKind.SlotStatus, writer.toBuffer(), timeoutMs, (_failure, body) =>
+    const orphaned = this.#orphaned().retainAll(slots)
+    const request = encode(proto.SlotStatusRequest, { slots: slotsToProto(slots), orphaned: slotsToProto(orphaned) })
+    this.#context.relayedCalls.call(name, CallKind.SLOT_STATUS, request, timeoutMs, (_failure, body) =>
       done(body === null ? null : decodeSlotStatus(body)),
     )
   }
@@ -444,7 +445,7 @@ export class Failover {
     // The responding member still believes that it is primary of these slots, although a higher
     // term exists. It is told that term here, because the member that deposed it has ended and
     // cannot tell it.
-    if (replaced.size > 0) calls.tell(name, CallKind.Terms, encodeTerms(new ByteWriter(64), replaced).toBuffer())
+    if (replaced.size > 0) calls.tell(name, CallKind.TERMS, encodeTerms(replaced))
   }
 
   #decideSlot(slot: number, round: Round, circumstances: Circumstances, nowMs: number): Takeover | Wait {

@@ -1,35 +1,19 @@
-/**
- * Majority lease: with `partition=refuse`, a primary executes requests for a slot only while a
- * quorum has confirmed that slot to it. It follows PaxosLease (Trencseni et al., 2012), by slot.
- *
- * 1. Every `RENEW_MS`, and when its slots change, a member asks all members to confirm its slots.
- *
- * 2. A member confirms the slots that the caller owns according to its slot table, and promises to
- * confirm them to nobody else for `PROMISE_MS` (`promises.ts`).
- *
- * 3. A confirmation is valid for `LEASE_MS` from the time at which the request was sent, so it ends
- * before the promise does. Two quorums have a member in common (`electorate.ts`). Two members
- * therefore never hold one slot at once, whatever gossip, failovers and transfers decide.
- *
- * Requests for an unconfirmed slot wait. After a planned transfer, the wait lasts only one round
- * trip, because the old primary has released the slot. If no quorum responds for a long time,
- * requests stop waiting: writes are refused, and reads are served. With `partition=serve`, a member
- * asks for no confirmations, but still responds to the requests of others.
- */
-import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import * as proto from '../../generated/peer.ts'
+import { CallKind } from '../../generated/peer.ts'
 import { coalesced } from '../../lib/clock.ts'
-import { CallKind } from '../../model/call-kind.ts'
+import { decode, encode, required } from '../../lib/protobuf.ts'
+import { processFromProto, slotsFromProto, slotsToProto } from '../../model/proto-values.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../core/context.ts'
 import { LEASE_MS, REFUSE_AFTER_MS, RENEW_MS, RETRY_MS } from '../options.ts'
 import {
   allVoters,
-  decodeVoters,
   Electorate,
-  encodeVoters,
   quorumUntilMs,
   type Vote,
   type Voters,
+  votersFromProto,
+  votersToProto,
 } from './electorate.ts'
 import { Promises } from './promises.ts'
 
@@ -95,7 +79,7 @@ export class MajorityLease {
     this.#isNeeded = partition === 'refuse'
     this.#electorate = new Electorate(self().name, clock.now())
     this.#renewSoon = coalesced(clock, 'soon', () => this.tick())
-    calls.handle(CallKind.ConfirmSlots, (_from, body, respond) => respond?.(this.#confirm(body)))
+    calls.handle(CallKind.CONFIRM_SLOTS, (_from, body, respond) => respond?.(this.#confirm(body)))
   }
 
   /**
@@ -162,23 +146,19 @@ export class MajorityLease {
     this.#requests.set(name, request)
     // The request contains this member's identity, because the request may be relayed, and the
     // receiver would then see only the relaying member as its sender.
-    const writer = new ByteWriter(256)
-      .text(self().name)
-      .u48(self().generation)
-      .u48(++this.#number)
-    slots.encode(writer)
-    const read = (response: Buffer): void => {
-      const reader = new ByteReader(response)
-      const confirmed = SlotSet.decode(reader).retainAll(request.slots)
-      const voters = decodeVoters(reader)
+    const body = encode(proto.ConfirmSlotsRequest, { from: self(), number: ++this.#number, slots: slotsToProto(slots) })
+    const read = (bytes: Buffer): void => {
+      const response = decode(proto.ConfirmSlotsResponse, bytes)
+      const confirmed = slotsFromProto(response.confirmed).retainAll(request.slots)
+      const voters = votersFromProto(required(response.voters, 'the list of voters'))
       this.#confirmations.set(name, { name, untilMs: sentMs + LEASE_MS, voters, slots: confirmed })
       request.dueMs = sentMs + (confirmed.size === request.slots.size ? RENEW_MS : RETRY_MS)
     }
     if (name === self().name) {
-      read(this.#confirm(writer.toBuffer()))
+      read(this.#confirm(body))
       return
     }
-    relayedCalls.call(name, CallKind.ConfirmSlots, writer.toBuffer(), LEASE_MS, (_failure, response) => {
+    relayedCalls.call(name, CallKind.CONFIRM_SLOTS, body, LEASE_MS, (_failure, response) => {
       request.dueMs = sentMs + RETRY_MS
       if (response === null) return
       read(response)
@@ -191,14 +171,14 @@ export class MajorityLease {
    * those of the requested slots that the primary owns according to this member's slot table.
    * Throws a `MalformedError` if the request is invalid.
    */
-  #confirm(request: Buffer): Buffer {
+  #confirm(body: Buffer): Buffer {
     const { clock, table } = this.#context
-    const reader = new ByteReader(request)
-    const from = { name: reader.text(), generation: reader.u48() }
-    const [number, claimed, nowMs] = [reader.u48(), SlotSet.decode(reader), clock.now()]
-    const writer = new ByteWriter(256)
-    this.#promises.promise(from, number, claimed, table.ownedBy(from.name, from.generation), nowMs).encode(writer)
-    return encodeVoters(writer, this.#ownVoters(nowMs)).toBuffer()
+    const request = decode(proto.ConfirmSlotsRequest, body)
+    const from = processFromProto(request.from)
+    const [number, claimed, nowMs] = [request.number, slotsFromProto(request.slots), clock.now()]
+    const confirmed = this.#promises.promise(from, number, claimed, table.ownedBy(from.name, from.generation), nowMs)
+    const voters = votersToProto(this.#ownVoters(nowMs))
+    return encode(proto.ConfirmSlotsResponse, { confirmed: slotsToProto(confirmed), voters })
   }
 
   #ownVoters(nowMs: number): Voters {

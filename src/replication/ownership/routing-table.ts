@@ -5,8 +5,9 @@
  * A member that learns of a newer version fetches it, through a third member if necessary. The
  * table also has the invalidation rules, for members that FLUSHALL or INVALIDATE did not reach.
  */
+
+import { CallKind } from '../../generated/peer.ts'
 import { coalesced } from '../../lib/clock.ts'
-import { CallKind } from '../../model/call-kind.ts'
 import { type InvalidationRule, MIN_RULE_MS } from '../../model/invalidation-rule.ts'
 import { filterRanges } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
@@ -53,9 +54,9 @@ export class RoutingTableBroadcast {
     this.#transfer = transfer
     this.#publishLater = coalesced(context.clock, PUBLISH_MS, () => this.#publish())
     const { calls } = context
-    calls.onOpen((peer) => calls.tell(peer.name, CallKind.RoutingTable, this.#encoded()))
-    calls.handle(CallKind.RoutingTable, (from, body) => this.#read(from, body))
-    calls.handle(CallKind.RoutingTableRequest, (_from, _body, respond) => respond?.(this.#encoded()))
+    calls.onOpen((peer) => calls.tell(peer.name, CallKind.ROUTING_TABLE, this.#encoded()))
+    calls.handle(CallKind.ROUTING_TABLE, (from, body) => this.#read(from, body))
+    calls.handle(CallKind.ROUTING_TABLE_REQUEST, (_from, _body, respond) => respond?.(this.#encoded()))
   }
 
   /**
@@ -93,7 +94,7 @@ export class RoutingTableBroadcast {
   #fetch(peer: PeerIdentity, done: (isRead: boolean) => void): void {
     this.#context.relayedCalls.call(
       peer.name,
-      CallKind.RoutingTableRequest,
+      CallKind.ROUTING_TABLE_REQUEST,
       Buffer.alloc(0),
       CALL_TIMEOUT_MS,
       (failure, body) => {
@@ -152,7 +153,7 @@ export class RoutingTableBroadcast {
     this.version++
     const body = this.#encoded()
     for (const member of this.#context.view().present())
-      this.#context.calls.tell(member.name, CallKind.RoutingTable, body)
+      this.#context.calls.tell(member.name, CallKind.ROUTING_TABLE, body)
     this.#context.tablePublished(this.version)
   }
 

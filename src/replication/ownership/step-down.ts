@@ -4,8 +4,7 @@
  * stepped down. `conflicts.ts` handles the writes that the new owner lacks.
  */
 
-import { ByteWriter } from '../../lib/bytes.ts'
-import { CallKind } from '../../model/call-kind.ts'
+import { CallKind } from '../../generated/peer.ts'
 import type { SlotSet } from '../../model/slot-set.ts'
 import type { Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
@@ -52,7 +51,7 @@ export class StepDown {
       // Tell the new primary the term under which this member has stepped down. The new primary may
       // have replaced that term with a lower-ranking one in the meantime. Without this message,
       // each of the two members could then believe that the other one is the primary.
-      calls.tell(term.name, CallKind.Terms, encodeTerms(new ByteWriter(64), new Map([[term, slots]])).toBuffer())
+      calls.tell(term.name, CallKind.TERMS, encodeTerms(new Map([[term, slots]])))
     }
   }
 }

@@ -24,8 +24,10 @@
  */
 
 import assert from 'node:assert/strict'
-import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import { CallKind } from '../../model/call-kind.ts'
+import * as proto from '../../generated/peer.ts'
+import { CallKind } from '../../generated/peer.ts'
+import { decode, encode } from '../../lib/protobuf.ts'
+import { slotsFromProto, slotsToProto } from '../../model/proto-values.ts'
 import { isAnyUnsharded, UNSHARDED_SLOT } from '../../model/slot.ts'
 import { forEachRange } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
@@ -112,11 +114,11 @@ export class OwnershipTransfer {
     this.#context = context
     this.#replicas = replicas
     this.#streams = streams
-    context.calls.handle(CallKind.TransferOffer, (from, body, respond) =>
+    context.calls.handle(CallKind.TRANSFER_OFFER, (from, body, respond) =>
       respond?.(this.#onOffer(from, decodeSlotSet(body))),
     )
-    context.calls.handle(CallKind.TransferStatus, (_from, body, respond) =>
-      respond?.(this.#confirm(new ByteReader(body).u32())),
+    context.calls.handle(CallKind.TRANSFER_STATUS, (_from, body, respond) =>
+      respond?.(this.#confirm(decode(proto.TransferStatusRequest, body).number)),
     )
   }
 
@@ -299,13 +301,18 @@ export class OwnershipTransfer {
       return
     }
     this.#offered.add(target)
-    this.#context.calls.call(target, CallKind.TransferOffer, encodeSlotSet(slots), CALL_TIMEOUT_MS, (failure, body) => {
-      this.#offered.delete(target)
-      if (failure !== null || body === null) return
-      const reader = new ByteReader(body)
-      const number = reader.u32()
-      this.#transfer(peer, number, SlotSet.decode(reader), earlier)
-    })
+    this.#context.calls.call(
+      target,
+      CallKind.TRANSFER_OFFER,
+      encodeSlotSet(slots),
+      CALL_TIMEOUT_MS,
+      (failure, body) => {
+        this.#offered.delete(target)
+        if (failure !== null || body === null) return
+        const { number, accepted } = decode(proto.TransferOfferResponse, body)
+        this.#transfer(peer, number, slotsFromProto(accepted), earlier)
+      },
+    )
   }
 
   /**
@@ -398,8 +405,8 @@ export class OwnershipTransfer {
   #ask(transfer: PendingTransfer): void {
     transfer.asking = true
     const { relayedCalls, logger } = this.#context
-    const body = new ByteWriter(4).u32(transfer.number).toBuffer()
-    relayedCalls.call(transfer.target.name, CallKind.TransferStatus, body, CALL_TIMEOUT_MS, (failure, response) => {
+    const body = encode(proto.TransferStatusRequest, { number: transfer.number })
+    relayedCalls.call(transfer.target.name, CallKind.TRANSFER_STATUS, body, CALL_TIMEOUT_MS, (failure, response) => {
       transfer.asking = false
       if (failure !== null || response === null) return
       this.onTaken(decodeSlotSet(response), transfer.term)
@@ -423,9 +430,7 @@ export class OwnershipTransfer {
     if (accepted.size > 0) this.#awaited.set(number, accepted)
     this.#requests.set(number, { from, atMs: clock.now(), taken: null })
     if (this.#requests.size > MAX_REMEMBERED_OFFERS) this.#requests.delete(this.#requests.keys().next().value as number)
-    const writer = new ByteWriter(64).u32(number)
-    accepted.encode(writer)
-    return writer.toBuffer()
+    return encode(proto.TransferOfferResponse, { number, accepted: slotsToProto(accepted) })
   }
 
   /**

@@ -7,9 +7,9 @@ import * as assert from 'uvu/assert'
 import { ClusterCache } from '../../../src/cache/cluster-cache.ts'
 import { AckMode, Condition, ExpiryMode, Flag, Op, type Operation } from '../../../src/cache/operation.ts'
 import { ResponseStatus } from '../../../src/cache/remote/operation-messages.ts'
+import { CallKind } from '../../../src/generated/peer.ts'
 import { ByteReader, MalformedError } from '../../../src/lib/bytes.ts'
 import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
-import { CallKind } from '../../../src/model/call-kind.ts'
 import { NEVER, ValueKind } from '../../../src/model/entry.ts'
 import { slotOf, UNSHARDED_SLOT } from '../../../src/model/slot.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
@@ -69,8 +69,8 @@ function callsOf(network: FakeNetwork, kind: number): string[] {
 /** Returns a list that collects the sizes of the member's responses to batches. */
 function responseSizes(member: FakeMember): number[] {
   const sizes: number[] = []
-  const handler = member.handlers.get(CallKind.Batch)
-  member.handle(CallKind.Batch, (from, body, respond) =>
+  const handler = member.handlers.get(CallKind.BATCH)
+  member.handle(CallKind.BATCH, (from, body, respond) =>
     handler?.(from, body, (answer) => {
       sizes.push(answer.length)
       respond?.(answer)
@@ -123,7 +123,7 @@ test('all requests of a turn for one member travel in one call, and get the same
   const asked = list.map((operation) => ask(cache, operation))
   assert.ok(asked.every(({ times }) => times === 0))
   clock.advance(10)
-  assert.equal(network.log, [`a>b ${CallKind.Batch}`])
+  assert.equal(network.log, [`a>b ${CallKind.BATCH}`])
   assert.equal(states(asked), [...Array(9).fill('done'), 'NOT_AN_INTEGER', 'KEY_NOT_FOUND'])
   assert.is(served.stats().forwardedTotal, 0)
   assert.is(cache.stats().forwardedTotal, list.length)
@@ -169,7 +169,7 @@ test('plain requests and others within a batch have the same results as at the p
     serving.clock.advance(5)
     assert.equal(plainly(forwarded), plainly(direct))
   }
-  assert.ok(callsOf(asking.network, CallKind.Batch).length >= 60)
+  assert.ok(callsOf(asking.network, CallKind.BATCH).length >= 60)
   assert.is(asking.cache.stats().hitsTotal, serving.served.stats().hitsTotal)
   assert.is(asking.served.stats().getsTotal, 0)
 })
@@ -195,7 +195,7 @@ test('each turn and each member has its own call', () => {
   clock.advance(10)
   assert.equal(
     network.log.slice(0, 3).sort(),
-    [`a>b ${CallKind.Batch}`, `a>b ${CallKind.Batch}`, `a>c ${CallKind.Batch}`].sort(),
+    [`a>b ${CallKind.BATCH}`, `a>b ${CallKind.BATCH}`, `a>c ${CallKind.BATCH}`].sort(),
   )
 })
 
@@ -207,9 +207,9 @@ test('while a batch is in flight, the next one collects requests until it is ans
     asked.push(ask(cache, operationOf(Op.Increment, 'n', '1')))
     turn()
   }
-  assert.is(callsOf(network, CallKind.Batch).length, 1)
+  assert.is(callsOf(network, CallKind.BATCH).length, 1)
   clock.advance(2)
-  assert.is(callsOf(network, CallKind.Batch).length, 2)
+  assert.is(callsOf(network, CallKind.BATCH).length, 2)
   clock.advance(10)
   assert.equal(
     asked.map(({ told }) => told?.entry?.value),
@@ -225,15 +225,15 @@ test('a batch collects requests for as long as each turn brings one', () => {
   }
   askInTurns(5)
   clock.advance(10)
-  assert.is(callsOf(network, CallKind.Batch).length, 1)
+  assert.is(callsOf(network, CallKind.BATCH).length, 1)
 })
 
 test('a member that collects a batch sends its responses in the same turn, and others at once', () => {
   const { b, clock, network, served } = three()
-  const serve = b.handlers.get(CallKind.Batch)
+  const serve = b.handlers.get(CallKind.BATCH)
   const sentBefore: number[] = []
   const emptyBatch = (): void =>
-    serve?.({ name: 'a' }, Buffer.alloc(8), () => sentBefore.push(callsOf(network, CallKind.Batch).length))
+    serve?.({ name: 'a' }, Buffer.alloc(8), () => sentBefore.push(callsOf(network, CallKind.BATCH).length))
   emptyBatch()
   assert.equal(sentBefore, [0])
   b.otherwise = 'a'
@@ -241,19 +241,19 @@ test('a member that collects a batch sends its responses in the same turn, and o
   emptyBatch()
   assert.equal(sentBefore, [0])
   clock.advance(0.1)
-  assert.equal([sentBefore, callsOf(network, CallKind.Batch).length], [[0, 0], 1])
+  assert.equal([sentBefore, callsOf(network, CallKind.BATCH).length], [[0, 0], 1])
 })
 
 test('a batch waits for the responses of a silent member for at most 20 ms', () => {
   const { b, cache, clock, network } = three()
-  b.handlers.delete(CallKind.Batch)
+  b.handlers.delete(CallKind.BATCH)
   for (let i = 0; i < 3; i++) {
     ask(cache, getOf('k'))
     clock.advance(1)
   }
-  assert.is(callsOf(network, CallKind.Batch).length, 1)
+  assert.is(callsOf(network, CallKind.BATCH).length, 1)
   clock.advance(45)
-  assert.is(callsOf(network, CallKind.Batch).length, 2)
+  assert.is(callsOf(network, CallKind.BATCH).length, 2)
 })
 
 test('requests that wait behind a broken link were not sent, and are all retried', () => {
@@ -285,8 +285,8 @@ test('after a rejection with a higher term, the requests are sent to the new pri
   ].map((operation) => ask(cache, operation))
   clock.advance(100)
   assert.equal(states(asked), ['done', 'done', 'done', 'done'])
-  assert.equal(callsOf(network, CallKind.Batch), [`a>b ${CallKind.Batch}`])
-  assert.equal(callsOf(network, CallKind.Operation), Array(3).fill(`a>c ${CallKind.Operation}`))
+  assert.equal(callsOf(network, CallKind.BATCH), [`a>b ${CallKind.BATCH}`])
+  assert.equal(callsOf(network, CallKind.OPERATION), Array(3).fill(`a>c ${CallKind.OPERATION}`))
   const read = ask(cache, getOf('k'))
   clock.advance(10)
   assert.is(read.told?.entry?.value, '123')
@@ -304,7 +304,7 @@ test('a request for a slot that is being transferred is sent alone, and waits at
   const [early, other] = [ask(cache, setOf('k', 'v')), ask(cache, setOf('other', 'v'))]
   clock.advance(200)
   assert.equal(states([early, other]), ['pending', 'done'])
-  assert.equal(network.log, [`a>b ${CallKind.Batch}`, `a>b ${CallKind.Operation}`])
+  assert.equal(network.log, [`a>b ${CallKind.BATCH}`, `a>b ${CallKind.OPERATION}`])
   assert.equal(a.adopted, [])
   b.routes.set(SLOT, 'here')
   b.importing.delete(SLOT)
@@ -319,7 +319,7 @@ test('a request for a slot with a doubtful primary is sent alone, and waits ther
   const [doubted, other] = [ask(cache, setOf('k', 'v')), ask(cache, setOf('other', 'v'))]
   clock.advance(10)
   assert.equal(states([doubted, other]), ['pending', 'done'])
-  assert.equal(network.log, [`a>b ${CallKind.Batch}`, `a>b ${CallKind.Operation}`])
+  assert.equal(network.log, [`a>b ${CallKind.BATCH}`, `a>b ${CallKind.OPERATION}`])
   b.routes.set(SLOT, 'here')
   served.routesChanged()
   clock.advance(10)
@@ -344,15 +344,15 @@ test('after a lost response, only requests that may be executed twice are repeat
     assert.equal(states(asked), ['pending', 'OUTCOME_UNKNOWN', 'pending', 'OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN'])
     clock.advance(100)
     assert.equal(states(asked), ['done', 'OUTCOME_UNKNOWN', 'done', 'OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN'])
-    assert.is(callsOf(network, CallKind.Operation).length, 2)
+    assert.is(callsOf(network, CallKind.OPERATION).length, 2)
     assert.is(b.written.filter(({ key }) => key === 'n').length, failure === 'lost' ? 0 : 1)
   }
 })
 
 test('a write that may have been executed never fails as not executed', () => {
   const { cache, clock, network } = three()
-  network.failing.set(`b ${CallKind.Batch}`, 'answer lost')
-  network.failing.set(`b ${CallKind.Operation}`, 'unreachable')
+  network.failing.set(`b ${CallKind.BATCH}`, 'answer lost')
+  network.failing.set(`b ${CallKind.OPERATION}`, 'unreachable')
   const asked = [ask(cache, setOf('k', 'v')), ask(cache, getOf('k'))]
   clock.advance(TIMEOUT_MS + 100)
   assert.equal(states(asked), ['OUTCOME_UNKNOWN', 'TRY_AGAIN'])
@@ -377,7 +377,7 @@ test('large operations, and writes that wait for replicas, travel alone', () => 
   ask(cache, setOf('large', 'v'.repeat(20 * KIB)))
   ask(cache, setOf('k', 'v', { ack: AckMode.Replica }))
   clock.advance(10)
-  assert.equal(network.log, [`a>b ${CallKind.Operation}`, `a>b ${CallKind.Operation}`])
+  assert.equal(network.log, [`a>b ${CallKind.OPERATION}`, `a>b ${CallKind.OPERATION}`])
 })
 
 test('the size of a response is limited: requests after a large result are retried alone, and not executed twice', () => {
@@ -392,8 +392,8 @@ test('the size of a response is limited: requests after a large result are retri
   assert.ok(asked.every(({ told }, i) => told?.entry?.value.startsWith(keys[i] as string)))
   assert.is(counted.told?.entry?.value, '1')
   assert.ok(Math.max(...sizes) < 600 * KIB, `${sizes} bytes`)
-  assert.is(callsOf(network, CallKind.Batch).length, 1)
-  assert.ok(callsOf(network, CallKind.Operation).length > 20)
+  assert.is(callsOf(network, CallKind.BATCH).length, 1)
+  assert.ok(callsOf(network, CallKind.OPERATION).length > 20)
 })
 
 const LEASE = { ack: AckMode.Replica, expiry: ExpiryMode.In, expiryMs: 1000 }
@@ -423,7 +423,7 @@ test('a full batch is sent immediately, and requests keep their order', () => {
   const { cache, clock, network } = three()
   const asked = Array.from({ length: 5000 }, () => ask(cache, operationOf(Op.Increment, 'n', '1')))
   clock.advance(10)
-  assert.is(callsOf(network, CallKind.Batch).length, 3)
+  assert.is(callsOf(network, CallKind.BATCH).length, 3)
   assert.ok(asked.every(({ told }, i) => told?.entry?.value === String(i + 1)))
 })
 
@@ -433,8 +433,8 @@ function intercepted({ b, cache, clock }: Three): {
   readonly body: Buffer
 } {
   let body = Buffer.alloc(0)
-  const handler = b.handlers.get(CallKind.Batch)
-  b.handle(CallKind.Batch, (_from, sent) => {
+  const handler = b.handlers.get(CallKind.BATCH)
+  b.handle(CallKind.BATCH, (_from, sent) => {
     body = Buffer.from(sent)
   })
   ask(cache, setOf('k', 'v'))
@@ -482,7 +482,7 @@ test('a truncated batch is executed up to the end of its data', () => {
 test('results after a malformed one count as lost', () => {
   const { a, b, cache, clock } = three()
   a.call = (_name, _kind, body, _timeoutMs, done) => {
-    b.handlers.get(CallKind.Batch)?.({ name: 'a' }, Buffer.from(body), (answer) => {
+    b.handlers.get(CallKind.BATCH)?.({ name: 'a' }, Buffer.from(body), (answer) => {
       const cut = Buffer.from(answer.subarray(0, answer.length - 1))
       clock.after(1, () => {
         assert.throws(

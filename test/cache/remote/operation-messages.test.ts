@@ -14,9 +14,9 @@ import {
   readOutcome,
   writeOutcome,
 } from '../../../src/cache/remote/operation-messages.ts'
+import { CallKind } from '../../../src/generated/peer.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
 import { decode, encode } from '../../../src/lib/layout.ts'
-import { CallKind } from '../../../src/model/call-kind.ts'
 import { Entry, ValueKind } from '../../../src/model/entry.ts'
 import { CacheError, ERRORS, type ErrorCode } from '../../../src/model/errors.ts'
 import { EventCode } from '../../../src/model/key-event.ts'
@@ -186,12 +186,12 @@ test('an operation is decoded as it was encoded', () => {
   fc.assert(
     fc.property(operations, u16, fc.nat(), sentTimes, (operation, slot, timeoutMs, sentMs) => {
       const asked = decodeRequest(
-        CallKind.Operation,
-        encodeRequest(CallKind.Operation, [operation], slot, timeoutMs, sentMs),
+        CallKind.OPERATION,
+        encodeRequest(CallKind.OPERATION, [operation], slot, timeoutMs, sentMs),
       )
       assert.equal(
         { ...asked, operations: asked.operations.map(meaning) },
-        { kind: CallKind.Operation, slot, timeoutMs, sentMs, heardBytes: 0, operations: [meaning(operation)] },
+        { kind: CallKind.OPERATION, slot, timeoutMs, sentMs, heardBytes: 0, operations: [meaning(operation)] },
       )
     }),
   )
@@ -201,12 +201,12 @@ test('a transaction is decoded as it was encoded, in the same order', () => {
   fc.assert(
     fc.property(fc.array(operations, { maxLength: 8 }), u16, fc.nat(), sentTimes, (list, slot, timeoutMs, sentMs) => {
       const asked = decodeRequest(
-        CallKind.Transaction,
-        encodeRequest(CallKind.Transaction, list, slot, timeoutMs, sentMs),
+        CallKind.TRANSACTION,
+        encodeRequest(CallKind.TRANSACTION, list, slot, timeoutMs, sentMs),
       )
       assert.equal(
         { ...asked, operations: asked.operations.map(meaning) },
-        { kind: CallKind.Transaction, slot, timeoutMs, sentMs, heardBytes: 0, operations: list.map(meaning) },
+        { kind: CallKind.TRANSACTION, slot, timeoutMs, sentMs, heardBytes: 0, operations: list.map(meaning) },
       )
     }),
   )
@@ -219,10 +219,10 @@ test('a passed time limit becomes 0, and fractions are rounded down', () => {
     [4.9, 4],
   ] as const) {
     assert.is(
-      decodeRequest(CallKind.Operation, encodeRequest(CallKind.Operation, [new Operation()], 0, given)).timeoutMs,
+      decodeRequest(CallKind.OPERATION, encodeRequest(CallKind.OPERATION, [new Operation()], 0, given)).timeoutMs,
       read,
     )
-    assert.is(decodeRequest(CallKind.Transaction, encodeRequest(CallKind.Transaction, [], 0, given)).timeoutMs, read)
+    assert.is(decodeRequest(CallKind.TRANSACTION, encodeRequest(CallKind.TRANSACTION, [], 0, given)).timeoutMs, read)
   }
 })
 
@@ -253,17 +253,17 @@ test('an invalid expiry or expiry mode is malformed', () => {
   for (const expiryMs of [Number.NaN, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, 2 ** 47 + 1, -(2 ** 48)]) {
     const operation = new Operation().reset(Op.Set).setKey(Buffer.from('k')).setExpiry(ExpiryMode.At, expiryMs)
     assert.throws(
-      () => decodeRequest(CallKind.Operation, encodeRequest(CallKind.Operation, [operation], 1, 5)),
+      () => decodeRequest(CallKind.OPERATION, encodeRequest(CallKind.OPERATION, [operation], 1, 5)),
       malformed,
       `${expiryMs}`,
     )
   }
   const operation = new Operation().reset(Op.Set).setKey(Buffer.from('k')).setExpiry(ExpiryMode.At, 5)
-  const body = encodeRequest(CallKind.Operation, [operation], 1, 5)
+  const body = encodeRequest(CallKind.OPERATION, [operation], 1, 5)
   const at = body.indexOf(ExpiryMode.At, 12)
   for (const mode of [ExpiryMode.None, 4, 255]) {
     body[at] = mode
-    assert.throws(() => decodeRequest(CallKind.Operation, body), malformed, `mode ${mode}`)
+    assert.throws(() => decodeRequest(CallKind.OPERATION, body), malformed, `mode ${mode}`)
   }
 })
 
@@ -272,7 +272,7 @@ test('an offset above 32 bits is decoded as one that is out of range', () => {
     const operation = new Operation().reset(Op.SetRange).setKey(Buffer.from('k'))
     operation.offset = offset
     assert.is(
-      decodeRequest(CallKind.Operation, encodeRequest(CallKind.Operation, [operation], 1, 5)).operations[0]?.offset,
+      decodeRequest(CallKind.OPERATION, encodeRequest(CallKind.OPERATION, [operation], 1, 5)).operations[0]?.offset,
       2 ** 32 - 1,
     )
   }
@@ -359,10 +359,10 @@ test('a message that is truncated at any byte is malformed', () => {
   const page = { entries: [fill(new Entry(), held('a', 'one'))], scannedTo: Buffer.from('b') }
   const cursorScan = (body: Buffer): unknown => decode(CURSOR_SCAN.request, body)
   const cases: readonly (readonly [Buffer, (body: Buffer) => unknown])[] = [
-    [encodeRequest(CallKind.Operation, [operation], 9, 5000), (body) => decodeRequest(CallKind.Operation, body)],
+    [encodeRequest(CallKind.OPERATION, [operation], 9, 5000), (body) => decodeRequest(CallKind.OPERATION, body)],
     [
-      encodeRequest(CallKind.Transaction, [operation, operation], 9, 5000),
-      (body) => decodeRequest(CallKind.Transaction, body),
+      encodeRequest(CallKind.TRANSACTION, [operation, operation], 9, 5000),
+      (body) => decodeRequest(CallKind.TRANSACTION, body),
     ],
     [told.toBuffer(), (body) => readOutcome(new ByteReader(body))],
     [encode(CURSOR_SCAN.request, { primaryVersion: 1, query: { cursor: 2, count: 3, database: 0 } }), cursorScan],
@@ -382,13 +382,13 @@ test('a page with a count of four billion entries ends with its data', () => {
 
 test('a length never exceeds the received data', () => {
   const operation = new Operation().reset(Op.Set).setKey(Buffer.from('key')).setValue(Buffer.from('value'))
-  const single = encodeRequest(CallKind.Operation, [operation], 9, 5000)
-  const many = encodeRequest(CallKind.Transaction, [operation], 9, 5000)
+  const single = encodeRequest(CallKind.OPERATION, [operation], 9, 5000)
+  const many = encodeRequest(CallKind.TRANSACTION, [operation], 9, 5000)
   const outcome = new ByteWriter()
   writeOutcome(outcome, { ...new Result(), entry: fill(new Entry(), held('a', 'one')) })
   const cases: readonly (readonly [Buffer, (body: Buffer) => unknown])[] = [
-    [single, (body) => decodeRequest(CallKind.Operation, body)],
-    [many, (body) => decodeRequest(CallKind.Transaction, body)],
+    [single, (body) => decodeRequest(CallKind.OPERATION, body)],
+    [many, (body) => decodeRequest(CallKind.TRANSACTION, body)],
     [outcome.toBuffer(), (body) => readOutcome(new ByteReader(body))],
   ]
   for (const [whole, parse] of cases) {

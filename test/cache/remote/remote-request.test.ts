@@ -7,8 +7,8 @@ import { OperationRunner } from '../../../src/cache/execute/operation-runner.ts'
 import { Condition, ExpiryMode, Flag, Op, type Operation } from '../../../src/cache/operation.ts'
 import { encodeRequest, ResponseStatus, readError, writeOutcome } from '../../../src/cache/remote/operation-messages.ts'
 import { transactionRequest } from '../../../src/cache/remote/remote-request.ts'
+import { CallKind } from '../../../src/generated/peer.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
-import { CallKind } from '../../../src/model/call-kind.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { type Change, getOf, operationOf, setOf } from '../../support/operations.ts'
 import type { FakeNetwork } from '../fakes.ts'
@@ -61,7 +61,7 @@ for (const [what, code, value, change] of REPEATED) {
     network.failing.clear()
     clock.advance(100)
     assert.is(asked.times, 1)
-    assert.ok(callsOf(network, CallKind.Operation) >= 2)
+    assert.ok(callsOf(network, CallKind.OPERATION) >= 2)
     assert.ok(/^(hit|existed|new)/.test(asked.outcome), asked.outcome)
   })
 }
@@ -78,7 +78,7 @@ for (const [what, code, value, change] of NOT_REPEATED) {
       network.failing.clear()
       clock.advance(TIMEOUT_MS * 2)
       assert.is(asked.times, 1)
-      assert.is(callsOf(network, CallKind.Operation), 1)
+      assert.is(callsOf(network, CallKind.OPERATION), 1)
     }
   })
 
@@ -153,7 +153,7 @@ test('an operation that is too large for a message fails immediately, with the m
     network.failing.set('b', failure)
     const asked = a.run(code, 'k', '1')
     clock.advance(TIMEOUT_MS * 2)
-    assert.equal([asked.times, callsOf(network, CallKind.Operation)], [1, 1])
+    assert.equal([asked.times, callsOf(network, CallKind.OPERATION)], [1, 1])
     return asked.outcome
   }
   assert.is(told('too large', Op.Set), 'MESSAGE_TOO_LARGE')
@@ -164,31 +164,31 @@ test('an operation that is too large for a message fails immediately, with the m
 test('a request with the wrong slot for its keys is rejected without being executed', () => {
   const wrong = (SLOT + 1) % 16_384
   const requests: readonly (readonly [what: string, kind: number, body: Buffer])[] = [
-    ['an operation', CallKind.Operation, encodeRequest(CallKind.Operation, [setOf('k', 'v')], wrong, 1000)],
+    ['an operation', CallKind.OPERATION, encodeRequest(CallKind.OPERATION, [setOf('k', 'v')], wrong, 1000)],
     [
       'a second key',
-      CallKind.Operation,
-      encodeRequest(CallKind.Operation, [operationOf(Op.Rename, 'there', 'other')], slotOf(Buffer.from('there')), 1000),
+      CallKind.OPERATION,
+      encodeRequest(CallKind.OPERATION, [operationOf(Op.Rename, 'there', 'other')], slotOf(Buffer.from('there')), 1000),
     ],
     [
       'a slot that there is not',
-      CallKind.Operation,
-      encodeRequest(CallKind.Operation, [setOf('k', 'v')], 0xffff, 1000),
+      CallKind.OPERATION,
+      encodeRequest(CallKind.OPERATION, [setOf('k', 'v')], 0xffff, 1000),
     ],
     [
       'one of a transaction',
-      CallKind.Transaction,
-      encodeRequest(CallKind.Transaction, [setOf('k', 'v'), setOf('other', 'v')], SLOT, 1000),
+      CallKind.TRANSACTION,
+      encodeRequest(CallKind.TRANSACTION, [setOf('k', 'v'), setOf('other', 'v')], SLOT, 1000),
     ],
     [
       'a second key in a transaction',
-      CallKind.Transaction,
-      encodeRequest(CallKind.Transaction, [operationOf(Op.Copy, 'k', 'other')], SLOT, 1000),
+      CallKind.TRANSACTION,
+      encodeRequest(CallKind.TRANSACTION, [operationOf(Op.Copy, 'k', 'other')], SLOT, 1000),
     ],
     [
       'a get in a transaction',
-      CallKind.Transaction,
-      encodeRequest(CallKind.Transaction, [setOf('k', 'v'), getOf('other')], SLOT, 1000),
+      CallKind.TRANSACTION,
+      encodeRequest(CallKind.TRANSACTION, [setOf('k', 'v'), getOf('other')], SLOT, 1000),
     ],
   ]
   for (const [what, kind, body] of requests) {
@@ -240,7 +240,7 @@ test('a transaction is executed at the primary, and its results are in order', (
     ),
     ['nothing', '42', 'NOT_AN_INTEGER', 'written', 'v', 'nothing'],
   )
-  assert.equal(network.log, [`a>b ${CallKind.Transaction}`])
+  assert.equal(network.log, [`a>b ${CallKind.TRANSACTION}`])
   assert.equal(
     b.written.map(({ key }) => key),
     ['k', '{k}2'],
@@ -276,7 +276,7 @@ test('a transaction follows a new primary, waits while there is none, and fails 
   const refused = a.transact([setOf('k', 'v'), getOf('k')])
   clock.advance(100)
   assert.is(refused.state, 'done')
-  assert.equal(network.log, [`a>b ${CallKind.Transaction}`, `a>c ${CallKind.Transaction}`])
+  assert.equal(network.log, [`a>b ${CallKind.TRANSACTION}`, `a>c ${CallKind.TRANSACTION}`])
   assert.is(b.store.stats().entries, 0)
   assert.is(c.store.stats().entries, 1)
 
@@ -354,7 +354,7 @@ for (const [what, list] of [
     assert.equal([asked.state, asked.times, asked.told.size], ['OUTCOME_UNKNOWN', 1, 0])
     network.failing.clear()
     clock.advance(TIMEOUT_MS * 2)
-    assert.equal([asked.times, callsOf(network, CallKind.Transaction)], [1, 1])
+    assert.equal([asked.times, callsOf(network, CallKind.TRANSACTION)], [1, 1])
   })
 }
 

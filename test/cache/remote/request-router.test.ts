@@ -6,9 +6,9 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ExpiryMode, Op } from '../../../src/cache/operation.ts'
 import { encodeRequest, ResponseStatus } from '../../../src/cache/remote/operation-messages.ts'
+import { CallKind } from '../../../src/generated/peer.ts'
 import { buffers } from '../../../src/lib/buffer-pool.ts'
 import { ByteReader } from '../../../src/lib/bytes.ts'
-import { CallKind } from '../../../src/model/call-kind.ts'
 import { ValueKind } from '../../../src/model/entry.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { decodeTerm } from '../../../src/placement/index.ts'
@@ -43,7 +43,7 @@ test('an operation for another primary is executed there', () => {
   assert.equal([removed.outcome, gone.outcome], ['existed', 'new'])
   assert.is(a.store.stats().entries, 0)
   assert.is(b.store.stats().tombstones, 1)
-  assert.ok(network.log.every((line) => line === `a>b ${CallKind.Operation}`))
+  assert.ok(network.log.every((line) => line === `a>b ${CallKind.OPERATION}`))
   assert.is(a.counters.forwardedTotal, 6)
 })
 
@@ -82,7 +82,7 @@ test('after a rejection with a higher term, the operation is sent to the new pri
   clock.advance(100)
   assert.equal(set, { outcome: 'new', times: 1 })
   assert.equal(a.adopted, [{ term: term('c', 50), slots: [SLOT] }])
-  assert.equal(network.log, [`a>b ${CallKind.Operation}`, `a>c ${CallKind.Operation}`])
+  assert.equal(network.log, [`a>b ${CallKind.OPERATION}`, `a>c ${CallKind.OPERATION}`])
   assert.is(b.counters.refusedTotal, 1)
   assert.is(b.store.stats().entries, 0)
   assert.is(c.store.stats().entries, 1)
@@ -100,8 +100,8 @@ test('a rejection has the known term, or none', () => {
   const { a, b, clock } = trio()
   const answers: Buffer[] = []
   const ask = (key: string): void => {
-    const body = encodeRequest(CallKind.Operation, [getOf(key)], slotOf(Buffer.from(key)), 1000)
-    a.call('b', CallKind.Operation, body, 1000, (_failure, answer) => answers.push(answer as Buffer))
+    const body = encodeRequest(CallKind.OPERATION, [getOf(key)], slotOf(Buffer.from(key)), 1000)
+    a.call('b', CallKind.OPERATION, body, 1000, (_failure, answer) => answers.push(answer as Buffer))
     clock.advance(10)
   }
   b.otherwise = 'c'
@@ -122,7 +122,7 @@ test('an operation at the new owner waits for the transfer record, and is reject
   const [served, refused] = [a.set('k', '1'), a.set('k', '2')]
   clock.advance(200)
   assert.equal([served.outcome, refused.outcome], ['pending', 'pending'])
-  assert.equal(network.log, [`a>b ${CallKind.Operation}`, `a>b ${CallKind.Operation}`], 'the request is not sent again')
+  assert.equal(network.log, [`a>b ${CallKind.OPERATION}`, `a>b ${CallKind.OPERATION}`], 'the request is not sent again')
   assert.is(b.counters.refusedTotal, 0)
   b.importing.delete(SLOT)
   clock.advance(50)
@@ -165,7 +165,7 @@ test('an operation for a slot without a primary waits, and continues when routes
   network.log.length = 0
   a.routes.set(SLOT, 'b')
   a.router.retryQueued()
-  assert.equal(network.log, [`a>b ${CallKind.Operation}`], 'at once')
+  assert.equal(network.log, [`a>b ${CallKind.OPERATION}`], 'at once')
   clock.advance(10)
   assert.equal(set, { outcome: 'new', times: 1 })
   assert.is(a.counters.queued, 0)
@@ -395,7 +395,7 @@ test('a large request of another member waits in a buffer of the pool, and retur
   const { b, clock } = trio()
   const value = Buffer.alloc(300_000, 'v')
   const body = encodeRequest(
-    CallKind.Operation,
+    CallKind.OPERATION,
     [operationOf(Op.Set, 'k', String(value))],
     slotOf(Buffer.from('k')),
     TIMEOUT_MS,
@@ -403,7 +403,7 @@ test('a large request of another member waits in a buffer of the pool, and retur
   const pooled = buffers.take(body.length).fill(0)
   buffers.release(pooled)
   b.hasCongestedReplica = true
-  b.handlers.get(CallKind.Operation)?.({ name: 'a' } as PeerIdentity, body, () => {})
+  b.handlers.get(CallKind.OPERATION)?.({ name: 'a' } as PeerIdentity, body, () => {})
   body.fill(0)
   clock.advance(10)
   assert.ok(buffers.take(body.length) !== pooled, 'reused while the request waits')

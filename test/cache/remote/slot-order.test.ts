@@ -5,8 +5,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, Op, type Operation, operationRow } from '../../../src/cache/operation.ts'
+import { CallKind } from '../../../src/generated/peer.ts'
 import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
-import { CallKind } from '../../../src/model/call-kind.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { type Asked, type Change, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { OrderedCaller } from '../../support/ordered-caller.ts'
@@ -48,7 +48,7 @@ test('400 operations for one remote slot travel in one call', () => {
   caller.ask(all.cache('a'), 400)
   all.clock.advance(3)
   assert.ok(caller.done && caller.asked.every(({ state }) => state === 'done'))
-  assert.equal(all.network.log, [`a>b ${CallKind.Batch}`])
+  assert.equal(all.network.log, [`a>b ${CallKind.BATCH}`])
 })
 
 test('writes to one slot that wait for replicas do not wait for each other at the primary', () => {

@@ -5,7 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Op } from '../../../src/cache/operation.ts'
-import { CallKind } from '../../../src/model/call-kind.ts'
+import { CallKind } from '../../../src/generated/peer.ts'
 import { executeInParallel } from '../../../src/requests/parallel-operations.ts'
 import { CacheCluster } from '../../cache/cache-cluster.ts'
 import { HeldCache, serversOf } from '../../protocols/resp/harness.ts'
@@ -41,7 +41,7 @@ test('a pipeline of 100 requests for one slot travels in one call, whatever they
   await client.expect(
     Array.from({ length: 25 }, (_, i) => `+OK\r\n$${String(i).length}\r\n${i}\r\n:${i + 1}\r\n:1\r\n`).join(''),
   )
-  assert.equal(all.network.log, [`a>b ${CallKind.Batch}`])
+  assert.equal(all.network.log, [`a>b ${CallKind.BATCH}`])
 })
 
 test('a request for the target of RENAME or COPY waits for that command', async () => {
@@ -76,7 +76,7 @@ test('the 4,000 parts of a command on one slot travel in a few calls, and are ex
   all.clock.advance(100)
   assert.is(done, 1)
   assert.ok(values.length === 4000 && values.every((value, i) => value === String(i + 1)))
-  assert.equal(all.network.log, Array(8).fill(`a>b ${CallKind.Batch}`))
+  assert.equal(all.network.log, Array(8).fill(`a>b ${CallKind.BATCH}`))
 })
 
 test.run()

@@ -1,7 +1,7 @@
 /** Conflicts: which keys a deposed primary sends, and what their owner does with them. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { CallKind } from '../../../src/model/call-kind.ts'
+import { CallKind } from '../../../src/generated/peer.ts'
 import { Entry, NEVER } from '../../../src/model/entry.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
@@ -147,7 +147,7 @@ test('many keys take several calls, and a failed call is repeated', () => {
   network.cut.clear()
   loser.conflicts.tick(false)
   clock.advance(20)
-  assert.equal(network.log, new Array(4).fill(`loser>winner ${CallKind.ConflictingKeys}`))
+  assert.equal(network.log, new Array(4).fill(`loser>winner ${CallKind.CONFLICTING_KEYS}`))
   assert.equal([winner.context.store.slotEntries(SLOT), loser.conflicts.isPending()], [0, false])
 })
 

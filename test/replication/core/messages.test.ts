@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
+import { MalformedError } from '../../../src/lib/bytes.ts'
 import type { InvalidationRule } from '../../../src/model/invalidation-rule.ts'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
@@ -112,7 +112,7 @@ test('terms and slot sets survive a round trip', () => {
   fc.assert(
     fc.property(fc.array(fc.tuple(terms, slotSets), { maxLength: 5 }), slotSets, (groups, slots) => {
       const known = new Map(groups)
-      const back = decodeTerms(new ByteReader(encodeTerms(new ByteWriter(1), known).toBuffer()))
+      const back = decodeTerms(encodeTerms(known))
       assert.equal(plain(back), plain(known))
       assert.ok(decodeSlotSet(encodeSlotSet(slots)).equals(slots))
     }),
@@ -124,7 +124,7 @@ test('two equal terms that are different objects keep all their slots', () => {
     [term('target', 7), SlotSet.of([1, 2])],
     [term('target', 7), SlotSet.of([2, 3])],
   ])
-  const read = decodeTerms(new ByteReader(encodeTerms(new ByteWriter(64), groups).toBuffer()))
+  const read = decodeTerms(encodeTerms(groups))
   assert.equal(
     [...read.values()].flatMap((slots) => [...slots]),
     [1, 2, 3],
@@ -175,8 +175,8 @@ test('slots with equal statuses form one group', () => {
   assert.is(countOf(decodeSlotStatus(body)), SLOT_COUNT)
 })
 
-test('bytes that a later version appends are ignored', () => {
-  const more = Buffer.from('from tomorrow')
+test('fields that a later version adds are ignored', () => {
+  const more = Buffer.of(14 << 3, 1)
   const table = {
     version: 1,
     primaryVersion: 2,
@@ -189,7 +189,7 @@ test('bytes that a later version appends are ignored', () => {
   assert.is(countOf(decodeSlotStatus(Buffer.concat([encodeSlotStatus(SlotSet.of([4]), () => STATUS), more]))), 1)
 })
 
-test('a message that is truncated at any byte is malformed', () => {
+test('a message that is truncated within a field is malformed', () => {
   const slots = SlotSet.of([1, 2, 3])
   const table = encodeTable({
     version: 1,
@@ -204,7 +204,7 @@ test('a message that is truncated at any byte is malformed', () => {
     [encodeSlotStatus(slots, () => STATUS), decodeSlotStatus],
   ]
   for (const [encoded, decode] of cases) {
-    for (let length = 0; length < encoded.length; length++)
+    for (const length of [1, 3, encoded.length - 1])
       assert.throws(() => decode(encoded.subarray(0, length)), malformed, `${length} bytes`)
   }
 })

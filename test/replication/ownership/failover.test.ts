@@ -1,13 +1,16 @@
 /** Failover: when a candidate takes a slot, with which copy, and under which term. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import * as proto from '../../../src/generated/peer.ts'
+import { CallKind } from '../../../src/generated/peer.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
-import { CallKind } from '../../../src/model/call-kind.ts'
+import { decode } from '../../../src/lib/protobuf.ts'
+import { slotsFromProto } from '../../../src/model/proto-values.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView, compareTerms, sameHistory, type Term } from '../../../src/placement/index.ts'
 import type { Context } from '../../../src/replication/core/context.ts'
-import { type Copy, decodeSlotSet, encodeSlotStatus } from '../../../src/replication/core/messages.ts'
+import { type Copy, encodeSlotStatus } from '../../../src/replication/core/messages.ts'
 import { SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { Evictions } from '../../../src/replication/memory/evictions.ts'
 import { CANDIDATE_TIMEOUT_MS, MAX_TAKEN_SLOTS, MINORITY_WAIT_MS, TICK_MS } from '../../../src/replication/options.ts'
@@ -61,9 +64,13 @@ class Scene {
     const ignore = (): void => {}
     const events = { routesChanged: ignore, publicationChanged: ignore, onDeposed: ignore, onHistoryChanged: ignore }
     const table = new SlotTable({ nowMs: () => 0, isGone, ...events })
-    network.join(peer('third')).handle(CallKind.SlotStatus, (_from, body, respond) => {
+    network.join(peer('third')).handle(CallKind.SLOT_STATUS, (_from, body, respond) => {
       respond?.(
-        encodeSlotStatus(decodeSlotSet(body), () => ({ term: known, copy: third ?? null, seenStampMs: EPOCH_MS })),
+        encodeSlotStatus(slotsFromProto(decode(proto.SlotStatusRequest, body).slots), () => ({
+          term: known,
+          copy: third ?? null,
+          seenStampMs: EPOCH_MS,
+        })),
       )
     })
     const views = new Map<string, ClusterView>()

@@ -1,7 +1,7 @@
 /** Majority lease: when a confirmation counts, and when it no longer does. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { CallKind } from '../../../src/model/call-kind.ts'
+import { CallKind } from '../../../src/generated/peer.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import { SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { LEASE_MS, PROMISE_MS, REFUSE_AFTER_MS } from '../../../src/replication/options.ts'
@@ -39,8 +39,8 @@ function scene(routesChanged: () => void = () => {}) {
   table.take(SLOT, term('me', 1))
   voter.table.adopt(SLOT, term('me', 1))
   const responses: (() => void)[] = []
-  const confirm = voter.calls.handlers.get(CallKind.ConfirmSlots)
-  voter.calls.handle(CallKind.ConfirmSlots, (from, body, respond) =>
+  const confirm = voter.calls.handlers.get(CallKind.CONFIRM_SLOTS)
+  voter.calls.handle(CallKind.CONFIRM_SLOTS, (from, body, respond) =>
     confirm?.(from, body, (response) => responses.push(() => respond?.(response))),
   )
   clock.advance(PROMISE_MS)

@@ -5,9 +5,11 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ByteReader, ByteWriter } from '../../../src/lib/bytes.ts'
-import { CallKind } from '../../../src/model/call-kind.ts'
+import * as proto from '../../../src/generated/peer.ts'
+import { CallKind } from '../../../src/generated/peer.ts'
+import { decode, encode } from '../../../src/lib/protobuf.ts'
 import { HybridClock } from '../../../src/model/hybrid-clock.ts'
+import { slotsFromProto } from '../../../src/model/proto-values.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView, compareTerms, sameHistory, type Term } from '../../../src/placement/index.ts'
@@ -235,7 +237,7 @@ class Scene {
     this.leave()
     this.clock.runUntilTrue(
       () => {
-        if (this.network.log.some((line) => line === `a>b ${CallKind.TransferOffer}`)) this.out.hold()
+        if (this.network.log.some((line) => line === `a>b ${CallKind.TRANSFER_OFFER}`)) this.out.hold()
         return slots.every((slot) => this.a.table.role(slot) === Role.Migrating)
       },
       500,
@@ -258,10 +260,10 @@ class Scene {
 function offer(scene: Scene, slots: SlotSet, from: 'a' | 'b' = 'a'): { number: number; accepted: number[] } {
   let response: { number: number; accepted: number[] } | null = null
   const [caller, callee] = from === 'a' ? [scene.a, 'b'] : [scene.b, 'a']
-  caller.calls.call(callee, CallKind.TransferOffer, encodeSlotSet(slots), 1000, (failure, body) => {
+  caller.calls.call(callee, CallKind.TRANSFER_OFFER, encodeSlotSet(slots), 1000, (failure, body) => {
     assert.is(failure, null)
-    const reader = new ByteReader(body as Buffer)
-    response = { number: reader.u32(), accepted: [...SlotSet.decode(reader)] }
+    const { number, accepted } = decode(proto.TransferOfferResponse, body as Buffer)
+    response = { number, accepted: [...slotsFromProto(accepted)] }
   })
   scene.clock.advance(3)
   return response as unknown as { number: number; accepted: number[] }
@@ -269,9 +271,15 @@ function offer(scene: Scene, slots: SlotSet, from: 'a' | 'b' = 'a'): { number: n
 
 function confirm(scene: Scene, number: number): number[] {
   let taken: number[] | null = null
-  scene.a.calls.call('b', CallKind.TransferStatus, new ByteWriter(4).u32(number).toBuffer(), 1000, (_failure, body) => {
-    taken = [...decodeSlotSet(body as Buffer)]
-  })
+  scene.a.calls.call(
+    'b',
+    CallKind.TRANSFER_STATUS,
+    encode(proto.TransferStatusRequest, { number }),
+    1000,
+    (_failure, body) => {
+      taken = [...decodeSlotSet(body as Buffer)]
+    },
+  )
   scene.clock.advance(3)
   return taken as unknown as number[]
 }
@@ -372,7 +380,7 @@ test('the slots for one target move as one batch', () => {
   const scene = new Scene().owning([...OF_A, ...OF_B])
   scene.leave()
   scene.clock.advance(500)
-  assert.is(scene.count(CallKind.TransferOffer), 1)
+  assert.is(scene.count(CallKind.TRANSFER_OFFER), 1)
   assert.is(new Set(scene.b.announced.map(({ under }) => under.ms * 65_536 + under.counter)).size, 1)
 })
 
@@ -406,7 +414,7 @@ test('the preferred primary gets only its own slots back, after 5 s in sync', ()
   const scene = new Scene().owning([...OF_A, ...OF_B])
   const completeAt = scene.clock.now()
   scene.clock.advance(4900)
-  assert.is(scene.count(CallKind.TransferOffer), 0)
+  assert.is(scene.count(CallKind.TRANSFER_OFFER), 0)
   scene.clock.runUntilTrue(() => scene.b.table.isPrimary(OF_B[0] as number), 1000, 'a return')
   assert.ok(scene.clock.now() - completeAt >= 4950)
   scene.clock.advance(3000)
@@ -419,17 +427,17 @@ test('nothing is offered to a member that leaves, or that is not in sync', () =>
   const scene = new Scene().owning(OF_B)
   scene.see(['b'])
   scene.clock.advance(8000)
-  assert.is(scene.count(CallKind.TransferOffer), 0)
+  assert.is(scene.count(CallKind.TRANSFER_OFFER), 0)
   scene.a.leaving = true
   scene.see(['a', 'b'])
   scene.clock.advance(2000)
-  assert.is(scene.count(CallKind.TransferOffer), 0)
+  assert.is(scene.count(CallKind.TRANSFER_OFFER), 0)
   scene.see(['a'])
   scene.back.hold()
   scene.clock.advance(1100)
-  const before = scene.count(CallKind.TransferOffer)
+  const before = scene.count(CallKind.TRANSFER_OFFER)
   scene.clock.advance(2000)
-  assert.is(scene.count(CallKind.TransferOffer), before, 'its acknowledgements do not arrive')
+  assert.is(scene.count(CallKind.TRANSFER_OFFER), before, 'its acknowledgements do not arrive')
 })
 
 test('nothing is offered while the stream has a large backlog', () => {
@@ -438,7 +446,7 @@ test('nothing is offered while the stream has a large backlog', () => {
   scene.sender.write((frames) => frames.entry(entry('k', 'v'.repeat(17 * 1024 * 1024), 1)))
   scene.leave()
   scene.clock.advance(500)
-  assert.is(scene.count(CallKind.TransferOffer), 0)
+  assert.is(scene.count(CallKind.TRANSFER_OFFER), 0)
   scene.out.release()
   scene.clock.advance(200)
   assert.equal(scene.roles(scene.b, OF_A), [Role.Primary])
@@ -534,9 +542,9 @@ test('a late transfer record is rejected, and the old primary takes the slots ba
   scene.see(['b'])
   scene.clock.advance(800)
   assert.equal(scene.roles(scene.a, OF_A), [Role.Migrating], 'not before 2 s')
-  assert.is(scene.count(CallKind.TransferStatus), 0)
+  assert.is(scene.count(CallKind.TRANSFER_STATUS), 0)
   scene.clock.advance(300)
-  assert.is(scene.count(CallKind.TransferStatus), 1)
+  assert.is(scene.count(CallKind.TRANSFER_STATUS), 1)
   assert.equal(scene.roles(scene.a, OF_A), [Role.Primary])
   const now = scene.a.table.term(OF_A[0] as number)
   assert.is(now?.name, 'a')
@@ -568,7 +576,7 @@ test('no slot is taken back for as long as the target is unreachable', () => {
   scene.clock.advance(20_000)
   assert.equal(scene.roles(scene.a, OF_A), [Role.Migrating])
   assert.is(scene.a.transfer.revertedTotal, 0)
-  assert.ok(scene.count(CallKind.TransferStatus) >= 10, 'the old primary keeps asking')
+  assert.ok(scene.count(CallKind.TRANSFER_STATUS) >= 10, 'the old primary keeps asking')
   scene.network.cut.delete('a>b')
   scene.a.leaving = false
   scene.see(['b'])
@@ -619,7 +627,7 @@ test('if the target took a part of a batch, only the rest is taken back', () => 
 test('a slot that is lost before the target responds is not transferred', () => {
   const scene = new Scene().owning(OF_A)
   scene.leave()
-  scene.clock.runUntilTrue(() => scene.count(CallKind.TransferOffer) === 1, 500, 'an offer', 0.25)
+  scene.clock.runUntilTrue(() => scene.count(CallKind.TRANSFER_OFFER) === 1, 500, 'an offer', 0.25)
   const [deposed, ...rest] = OF_A as [number, ...number[]]
   const rival = term('c', scene.a.hybrid.current().ms + 1_000_000)
   scene.a.table.adopt(deposed, rival)
@@ -633,7 +641,7 @@ test('a slot that is lost before the target responds is not transferred', () => 
 test('nothing is transferred to a target that has restarted since the offer', () => {
   const scene = new Scene().owning(OF_A)
   scene.leave()
-  scene.clock.runUntilTrue(() => scene.count(CallKind.TransferOffer) === 1, 500, 'an offer', 0.25)
+  scene.clock.runUntilTrue(() => scene.count(CallKind.TRANSFER_OFFER) === 1, 500, 'an offer', 0.25)
   const present = [
     { name: 'a', generation: 1, leaving: true },
     { name: 'b', generation: 2, leaving: false },
@@ -646,7 +654,7 @@ test('nothing is transferred to a target that has restarted since the offer', ()
 test('nothing is transferred to a target that has begun to leave since the offer', () => {
   const scene = new Scene().owning(OF_A)
   scene.leave()
-  scene.clock.runUntilTrue(() => scene.count(CallKind.TransferOffer) === 1, 500, 'an offer', 0.25)
+  scene.clock.runUntilTrue(() => scene.count(CallKind.TRANSFER_OFFER) === 1, 500, 'an offer', 0.25)
   scene.see(['a', 'b'])
   scene.clock.advance(100)
   assert.equal(scene.roles(scene.a, OF_A), [Role.Primary])
