@@ -1,7 +1,13 @@
 /**
- * Encoding of an entry in messages between members, which peer.proto also describes: flags,
- * version, expiry, key, value, tags. The decoded entry refers to the received
- * bytes, so nothing is copied until the store needs it.
+ * Encoding of an entry in messages between members and on disk:
+ *
+ *     u8 flags | stamp | text writer | [u48 expiry, Unix time in ms] | u16 key length | key
+ *     | u32 value length | value | [u32 length | tags, see tags.ts]
+ *
+ *     flags: 2 tombstone, 4 expires, 128 has tags, and the kind of the value: 0 string, 16 JSON,
+ *     32 list, 48 set, 64 hash, 80 sorted set, 96 stream. `collections/` has the format of values.
+ *
+ * The decoded entry refers to the received bytes, so nothing is copied until the store needs it.
  *
  * Every write is encoded once for each replica and decoded there. So both functions check the
  * bounds once for all fields of fixed size, and allocate nothing.

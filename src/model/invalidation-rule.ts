@@ -41,6 +41,7 @@ export type InvalidationRule = DatabaseRule | PrefixRule
 const DATABASE = 0
 const PREFIX = 1
 
+/** For frames and the disk: `stamp | u8 0 | u8 database` or `stamp | u8 1 | u32 n | prefix`. */
 export function encodeRule(writer: ByteWriter, rule: InvalidationRule): ByteWriter {
   encodeStamp(writer, rule)
   return rule.scope === 'database' ? writer.u8(DATABASE).u8(rule.database) : writer.u8(PREFIX).block(rule.prefix)

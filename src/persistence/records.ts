@@ -7,11 +7,11 @@
  *              | records
  *     record   u8 1 | entry, as between members
  *              u8 2 | entry without its value | stamp | text writer | u32 length | command
- *              u8 3 | invalidation rule, as between members
+ *              u8 3 | invalidation rule, see `encodeRule`
  *              u8 4 | u16 slot: the copy of the slot was deleted
  *              u8 5 | entry without its value: this version has left the store
  *              u8 6 | u8 | u32 length | bytes: record 10 of format 7, which is skipped
- *              u8 7 | rules for tags, as between members
+ *              u8 7 | rules for tags, see `encodeTagRules`
  *              u8 8 | u8 feature level
  *              u8 9 | u48 memory limit of the store in bytes, at the start of a snapshot
  *              u8 10 | u8 for all slots | u32 length | `SlotStatuses` of peer.proto: the copies

@@ -2,7 +2,10 @@
  * Calls: requests and notifications between members, over the request channel.
  *
  * All calls of one turn of the event loop to one member are sent as one message. Numbers match
- * responses to calls.
+ * responses to calls. `CallKind` in `peer.proto` defines the bodies. A message is any number of:
+ *
+ *     u8 kind | u8 shape | u32 call number | u32 length | body
+ *     shapes: 0 notification, 1 call, 2 response, 3 refused, 4 response too large
  *
  * Two members have two request connections, one opened by each. Calls normally use the connection
  * that the caller has opened, so they arrive in order. Batches of forwarded client operations need

@@ -6,6 +6,9 @@
  * the failure. It never repeats a call or forwards an envelope, so a call uses at most two
  * connections and is executed at most once. Failures have the same meaning as for direct calls.
  *
+ *     call      text to | u48 generation of to | u8 kind | u32 time limit in ms | u32 length | body
+ *     response  u8 0 | response of `to`, or u8 index in `FAILURES`
+ *
  * Calls are relayed only to members that are not suspected, because the relay's connection to a
  * crashed member may still look open.
  *

@@ -88,7 +88,7 @@ test('an entry that is truncated at any byte is malformed', () => {
   }
 })
 
-test('the layout matches proto/jackdaw/peer/v1/peer.proto', () => {
+test('the layout matches the header of entry-codec.ts', () => {
   const expected = new ByteWriter()
     .u8(16 | 4)
     .u48(SAMPLE.ms)

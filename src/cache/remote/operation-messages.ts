@@ -135,6 +135,11 @@ function setArgument(operation: Operation, argument: number): void {
 /**
  * Encodes an operation. The encoding ends with the key, the length of the value, and the value,
  * which `Batch.add` relies on. `maxStaleMs` is set only for a read that is sent to a replica.
+ *
+ *     u8 code | u8 present | u8 kind | u16 flags | u8 condition | [flag 0x8000: u32 result limit]
+ *     | [1: u8 expiry mode | f64 ms] | [2: stamp | text writer or origin] | [4: u32 argument]
+ *     | [32: u32 compared bytes] | [64: u48 first sent] | [128: u32 max stale] | [8: u8 ack]
+ *     | [16: u32 length | tags] | u32 length | key | u32 length | value
  */
 export function writeOperation(writer: ByteWriter, operation: Operation, maxStaleMs: number = 0): void {
   const {
@@ -274,6 +279,9 @@ const NOT_TRACKED = -1
  * Encodes an outcome. The response to a single operation has one outcome, after the byte
  * `ResponseStatus.Done`. The response to a transaction has one for each executed operation, after
  * that operation's index.
+ *
+ *     u8 flags | [8: text error] | u32 length | stamp | text writer | [32: u32 count]
+ *     | [16: u32 bytes | f64 idle ms | f64 frequency] | [64: stamp | text: token] | [4: entry]
  */
 export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
   const { error, existed, written, entry, length, count, requirementMet, usage, token, writer: author } = outcome

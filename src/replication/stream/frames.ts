@@ -1,5 +1,68 @@
 /**
- * The frames of the replication stream. `peer.proto` describes the layout.
+ * The frames of the replication stream, which are encoded by hand. Numbers are big-endian, and a
+ * `text` is a u8 length and UTF-8. For the other fields, see `encodeStamp`, `encodeEntry`,
+ * `encodeTerm`, and `Slots` in `peer.proto`.
+ *
+ * A message from the primary to a replica:
+ *
+ *   u32 epoch | u48 sequence | u48 last sequence of the epoch | stamp of sender's clock | frames
+ *   A message with sequence 0 is a heartbeat. Instead of frames it has the body of frame 9.
+ *   The echo is the latest `sent` time in the replica's acknowledgements that the primary had read
+ *   when it closed this message. It is 0 before the first acknowledgement.
+ *   A new epoch means that frames were dropped: the slots are no longer in sync.
+ *
+ *   A frame is u8 type | u32 length | body. Unknown types are ignored.
+ *     1 entry             entry
+ *     2 drop              stamp | text writer | u16 key length | key | u8 conflict
+ *                         The primary has evicted, expired or purged this version.
+ *                         conflict = 1: because a deposed primary has written the key.
+ *     3 follow            as 5 | u8 new
+ *                         From here on, the stream has every write of these slots under this term.
+ *                         A copy with another digest is emptied.
+ *                         new = 1: nothing has been written under this term yet.
+ *     4 unfollow          slots
+ *     5 compare           term | u16 n | n x (u16 slot | u8 has digest | [u32 high | u32 low])
+ *                         A replica with the same digest is in sync. One with another digest is
+ *                         emptied. A large slot with invalidated entries has no digest.
+ *     6 in sync           as 5
+ *                         The snapshots of these slots have ended.
+ *     7 transfer          u32 number | term | slots
+ *                         The owner of the term becomes primary of the slots.
+ *     9 progress          u48 echo | u8 flags
+ *                         Follows all other frames of a message. Flag 1: the stream has frame 12
+ *                         for all changes since the replica has asked for them. Flag 2: somebody
+ *                         waits for the acknowledgement, so the replica must not delay it.
+ *                         Flags 4 and 8: the primary uses its index of prefixes, of suffixes.
+ *    11 no-op             Has no effect. Its acknowledgement confirms that the replica still
+ *                         follows this primary.
+ *    12 changes           n x (u8 event | u16 key length | key | text origin)
+ *                         For members that observe the sender: changes of keys that it is primary
+ *                         of. model/key-event.ts has the events. The origin is the client that
+ *                         does not want to hear of its own change. An empty key: any key may have
+ *                         changed.
+ *    13 delta             entry without its value | stamp | text writer | u32 length | command
+ *                         A replica with the version of the second stamp executes the command of
+ *                         collections. Another one reports the write as not stored.
+ *    15 unit              frames, none of them a unit
+ *                         The writes of one transaction, script or command.
+ *    16 rule              an invalidation rule, as in model/invalidation-rule.ts
+ *                         The flush of a database that is not sharded, in order with its writes.
+ *    17 snapshot          u16 slot | u8 first part | n x (u32 access mark | u32 length | entry)
+ *    18 accesses          n x (u32 access mark | u16 key length | key)
+ *                         The first read of each key in an epoch, for the eviction policy.
+ *
+ *   Acknowledgement:
+ *     u32 epoch | u48 applied sequence | u8 (1 with status, 0 without)
+ *     | [slots that are in sync under the primary's term] | u48 sent, in ms of the replica's clock
+ *     | u8 parts | [1: slots that have another primary, as far as the replica knows]
+ *     | [2: slots with a write that this message acknowledges and the replica has not stored]
+ *     | [8: slots of which the replica takes no snapshot now]
+ *     | f64 free bytes | f64 free bytes after all possible evictions | f64 bytes for snapshots
+ *     | u48 start of the replica's previous access epoch | u32 bytes that the primary should evict
+ *     | u32 length | n x (u16 key length | key): first reads of an epoch at the replica
+ *     Part 4 has no bytes: the replica asks for frame 12.
+ *     Part 16 has no bytes: the replica asks for a heartbeat.
+ *     Part 32 has no bytes: the replica exceeds its memory limit.
  */
 import { type ByteReader, ByteWriter, copyBytes, NO_BYTES } from '../../lib/bytes.ts'
 import type { MessagePool } from '../../lib/message-pool.ts'
