@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 const FOLDERS = ['./', '../../']
 
 /**
- * Returns the absolute path of an installed file, such as `peer.proto`. Looks in the folder of
+ * Returns the absolute path of an installed file, such as `cache.proto`. Looks in the folder of
  * `base` (by default the running file), and then two folders above it. Throws if the file is in
  * neither place.
  */

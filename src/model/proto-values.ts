@@ -2,15 +2,24 @@
  * Converts the common values of `peer.proto` from and to the types of the model. Each function that
  * ends in `FromProto` throws a `MalformedError` if its value is missing or out of range.
  */
-import type * as proto from '../generated/peer.ts'
-import { ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
-import { atMost, required, shortText } from '../lib/protobuf.ts'
+import * as proto from '../generated/peer.ts'
+import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../lib/bytes.ts'
+import { atMost, type Codec, mapped, required, shortText } from '../lib/protobuf.ts'
 import { type InvalidationRule, MAX_RULE_PREFIX_BYTES } from './invalidation-rule.ts'
 import { SlotSet } from './slot-set.ts'
 import { checkedMs } from './stamp-codec.ts'
 import { DATABASES } from './stored-key.ts'
 import type { TagRule } from './tags.ts'
 import type { Stamp } from './version.ts'
+
+/** The message `Empty`. */
+export const NOTHING: Codec<void> = { encode: () => NO_BYTES, decode: () => {} }
+/** The message `Count`. */
+export const NUMBER: Codec<number> = mapped(
+  proto.Count,
+  (count) => ({ count }),
+  ({ count }) => count,
+)
 
 export function stampFromProto(stamp: proto.Stamp | undefined): Stamp {
   const { ms, counter } = required(stamp, 'a stamp')

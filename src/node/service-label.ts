@@ -17,10 +17,11 @@
  * once that pod serves, removes the label of the others. A removal never leaves the Service empty.
  */
 import type { Candidate, DiscoverySnapshot, PodLabel, PodLabels } from '../discovery/index.ts'
+import * as proto from '../generated/peer.ts'
 import { CallKind } from '../generated/peer.ts'
 import type { Clock } from '../lib/clock.ts'
-import { bool, decode, encode, struct, text, u48 } from '../lib/layout.ts'
 import type { Logger } from '../lib/logger.ts'
+import { decode, encode } from '../lib/protobuf.ts'
 import type { Member, Swim } from '../membership/index.ts'
 import type { Relay } from '../transport/relay.ts'
 import { CONFIRM_DEATH_MS, LABEL_RETRY_MS, LABEL_TIMEOUT_MS } from './options.ts'
@@ -68,8 +69,6 @@ const CHANGED: Readonly<Record<PodLabel, readonly [removed: string, set: string]
   primary: ['pod taken out of the Service of the primary', 'pod put into the Service of the primary'],
 }
 
-const PROCESS = struct({ name: text, generation: u48 })
-
 export class ServiceLabel {
   readonly #parts: ServiceLabelParts
   #pods: readonly Pod[] = []
@@ -83,9 +82,10 @@ export class ServiceLabel {
   constructor(parts: ServiceLabelParts) {
     this.#parts = parts
     parts.calls.handle(CallKind.IS_MISSING, (_from, body, respond) => {
-      const { name, generation } = decode(PROCESS, body)
+      const { name, generation } = decode(proto.Process, body)
       const member = parts.membership.member(name)
-      respond?.(encode(bool, member?.generation === generation && member.state !== 'alive'))
+      const isMissing = member?.generation === generation && member.state !== 'alive'
+      respond?.(encode(proto.IsMissingResponse, { isMissing }))
     })
   }
 
@@ -186,9 +186,10 @@ export class ServiceLabel {
     let missing = Math.floor(this.#parts.size() / 2)
     let open = others.length
     if (open === 0) done(false)
+    const request = encode(proto.Process, death)
     for (const { name } of others) {
-      this.#parts.calls.call(name, CallKind.IS_MISSING, encode(PROCESS, death), CONFIRM_DEATH_MS, (_failure, body) => {
-        if (body !== null && decode(bool, body) && --missing === 0) done(true)
+      this.#parts.calls.call(name, CallKind.IS_MISSING, request, CONFIRM_DEATH_MS, (_failure, body) => {
+        if (body !== null && decode(proto.IsMissingResponse, body).isMissing && --missing === 0) done(true)
         if (--open === 0 && missing > 0) done(false)
       })
     }

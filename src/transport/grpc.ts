@@ -26,8 +26,6 @@ import type {
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import type { Server as TlsServer } from 'node:tls'
 import * as grpc from '@grpc/grpc-js'
-import { loadSync } from '@grpc/proto-loader'
-import { assetPath } from '../lib/asset-path.ts'
 import { MESSAGE_HEADROOM } from '../lib/bytes.ts'
 import { type Clock, coalesced } from '../lib/clock.ts'
 import { garbage } from '../lib/garbage.ts'
@@ -102,7 +100,10 @@ type Duplex = grpc.ClientDuplexStream<Buffer, Buffer> | grpc.ServerDuplexStream<
  */
 type Release = (cause: 'broken' | 'closed' | 'left') => void
 
-const METHODS: Record<Channel, grpc.MethodDefinition<Buffer, Buffer>> = loadMethods()
+const METHODS: Record<Channel, grpc.MethodDefinition<Buffer, Buffer>> = {
+  request: methodOf('Request'),
+  replication: methodOf('Replication'),
+}
 
 // Hooks into the outgoing streams between members. The callback sees the streams of all HTTP/2
 // clients of the process, so it selects them by path.
@@ -397,19 +398,19 @@ function openStream(call: Duplex, handlers: MessageStreamHandlers, release: Rele
 }
 
 /**
- * The methods of the service, with serializers for the single `bytes` field (field 1, wire type 2).
+ * A method of the service `Peer`, with serializers for the single `bytes` field (field 1, wire type
+ * 2). It is written out here, because parsing `peer.proto` would delay every start.
  */
-function loadMethods(): Record<Channel, grpc.MethodDefinition<Buffer, Buffer>> {
-  const definition = loadSync(assetPath('proto/jackdaw/peer/v1/peer.proto'))
-  const service = definition['jackdaw.peer.v1.Peer'] as grpc.ServiceDefinition
-  const method = (name: string): grpc.MethodDefinition<Buffer, Buffer> => ({
-    ...(service[name] as grpc.MethodDefinition<Buffer, Buffer>),
+function methodOf(name: string): grpc.MethodDefinition<Buffer, Buffer> {
+  return {
+    path: `/jackdaw.peer.v1.Peer/${name}`,
+    requestStream: true,
+    responseStream: true,
     requestSerialize: (payload) => payload,
     requestDeserialize: decodePayload,
     responseSerialize: (payload) => payload,
     responseDeserialize: decodePayload,
-  })
-  return { request: method('Request'), replication: method('Replication') }
+  }
 }
 
 const PAYLOAD_TAG = 0x0a

@@ -10,11 +10,15 @@
  * loses large packets, the handshake fails. Without the padding, the stream would open, break at
  * its first large message, and repeat that forever.
  */
-import { ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
+
+import * as proto from '../generated/peer.ts'
+import { MalformedError, NO_BYTES } from '../lib/bytes.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
+import { decode, encode, shortText } from '../lib/protobuf.ts'
 import type { Random } from '../lib/random.ts'
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../model/peer-protocol.ts'
+import { processFromProto } from '../model/proto-values.ts'
 import {
   ABOVE_ANY_MTU_BYTES,
   type Address,
@@ -76,9 +80,6 @@ export interface LinksOptions {
   readonly onTrouble?: (name: string) => void
 }
 
-const MAGIC = Buffer.from('JKDW')
-/** The result of a handshake: the first byte after `MAGIC` in the response to a hello. */
-const Handshake = { Accepted: 0, Refused: 1 } as const
 /**
  * The reason that a peer is given when its handshake is rejected. The text reveals nothing about
  * this member, because anybody may connect.
@@ -181,13 +182,9 @@ export class Links {
     let refusal: Refusal
     let why: string
     try {
-      const reader = new ByteReader(message)
-      if (!reader.raw(MAGIC.length).equals(MAGIC)) throw new MalformedError('no hello')
-      const min = reader.u8()
-      const max = reader.u8()
-      const cluster = reader.text()
-      const from = { name: reader.text(), generation: reader.u48() }
-      const to = { name: reader.text(), generation: reader.u48() }
+      const hello = decode(proto.Hello, message)
+      const { protocolMin: min, protocolMax: max } = hello
+      const [cluster, from, to] = [shortText(hello.cluster), processFromProto(hello.from), processFromProto(hello.to)]
       if (cluster !== this.#options.clusterId) {
         refusal = 'another cluster'
         why = `cluster ${this.#options.clusterId}, not ${cluster}`
@@ -198,14 +195,8 @@ export class Links {
         refusal = 'another member, or another generation of it'
         why = `${self.name} of generation ${self.generation}, not ${to.name} of ${to.generation}`
       } else {
-        stream.send(
-          new ByteWriter(16)
-            .raw(MAGIC)
-            .u8(Handshake.Accepted)
-            .u8(Math.min(max, PROTOCOL_MAX))
-            .raw(WELCOME_PADDING)
-            .toBuffer(),
-        )
+        const protocol = Math.min(max, PROTOCOL_MAX)
+        stream.send(encode(proto.Welcome, { protocol, refusal: '', padding: WELCOME_PADDING }))
         return from
       }
     } catch (error) {
@@ -214,7 +205,7 @@ export class Links {
       why = error.message
     }
     this.#options.logger.warn({ why }, 'connection of a member rejected')
-    stream.send(new ByteWriter(64).raw(MAGIC).u8(Handshake.Refused).text(refusal).toBuffer())
+    stream.send(encode(proto.Welcome, { protocol: 0, refusal, padding: NO_BYTES }))
     return null
   }
 }
@@ -289,17 +280,14 @@ class PeerLinks {
     this.#streams.set(channel, stream)
     const self = this.#options.self()
     stream.send(
-      new ByteWriter(128)
-        .raw(MAGIC)
-        .u8(PROTOCOL_MIN)
-        .u8(PROTOCOL_MAX)
-        .text(this.#options.clusterId)
-        .text(self.name)
-        .u48(self.generation)
-        .text(this.peer.name)
-        .u48(this.peer.generation)
-        .raw(HELLO_PADDING)
-        .toBuffer(),
+      encode(proto.Hello, {
+        protocolMin: PROTOCOL_MIN,
+        protocolMax: PROTOCOL_MAX,
+        cluster: this.#options.clusterId,
+        from: self,
+        to: this.peer,
+        padding: HELLO_PADDING,
+      }),
     )
   }
 
@@ -335,9 +323,9 @@ function linkOver(stream: MessageStream, peer: PeerIdentity, channel: Channel, g
  */
 function readWelcome(message: Buffer): string | null {
   try {
-    const reader = new ByteReader(message)
-    if (!reader.raw(MAGIC.length).equals(MAGIC)) return 'it does not speak our protocol'
-    return reader.u8() === Handshake.Accepted ? null : reader.text()
+    const { protocol, refusal } = decode(proto.Welcome, message)
+    if (protocol >= PROTOCOL_MIN && protocol <= PROTOCOL_MAX) return null
+    return shortText(refusal) || 'it does not speak our protocol'
   } catch {
     return 'its welcome is malformed'
   }

@@ -69,7 +69,7 @@ test.before(async () => {
   await processes.startAll()
   await processes.replicated(0)
   assert.ok(
-    (await tell('go on')).some((call) => call.includes('peer.proto')),
+    (await tell('go on')).some((call) => call.includes('cache.proto')),
     'the calls of the start are seen',
   )
 })

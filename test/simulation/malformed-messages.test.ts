@@ -293,16 +293,14 @@ class Intruder {
   }
 
   hello(to: Instance): Buffer {
-    return new ByteWriter(128)
-      .raw(Buffer.from('JKDW'))
-      .u8(PROTOCOL_MIN)
-      .u8(PROTOCOL_MAX)
-      .text('simulated')
-      .text('stranger')
-      .u48(1)
-      .text(to.name)
-      .u48(to.node.internals.membership.self().generation)
-      .toBuffer()
+    return encode(proto.Hello, {
+      protocolMin: PROTOCOL_MIN,
+      protocolMax: PROTOCOL_MAX,
+      cluster: 'simulated',
+      from: { name: 'stranger', generation: 1 },
+      to: to.node.internals.membership.self(),
+      padding: NO_BYTES,
+    })
   }
 
   #dial(to: Instance, channel: Channel, closed: () => void): MessageStream {

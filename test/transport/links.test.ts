@@ -1,8 +1,10 @@
 /** Links over a network in memory: handshake, rejections, reconnects, and the end of a peer. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ByteReader, ByteWriter } from '../../src/lib/bytes.ts'
+import * as proto from '../../src/generated/peer.ts'
+import { NO_BYTES } from '../../src/lib/bytes.ts'
 import { SILENT } from '../../src/lib/logger.ts'
+import { decode, encode } from '../../src/lib/protobuf.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../src/model/peer-protocol.ts'
 import { type Link, Links, type LinkUser, type PeerIdentity } from '../../src/transport/links.ts'
@@ -123,7 +125,7 @@ function raw(from: Party, to: Party, first: Buffer, clock: FakeClock): { stream:
 }
 
 interface Hello {
-  readonly magic?: string
+  readonly before?: string
   readonly min?: number
   readonly max?: number
   readonly cluster?: string
@@ -132,22 +134,21 @@ interface Hello {
 }
 
 function hello({
-  magic = 'JKDW',
+  before = '',
   min = PROTOCOL_MIN,
   max = PROTOCOL_MAX,
   cluster = 'flock',
   to = { name: 'b', generation: 22 },
   more,
 }: Hello): Buffer {
-  const writer = new ByteWriter().raw(Buffer.from(magic)).u8(min).u8(max).text(cluster)
-  writer.text('x').u48(99).text(to.name).u48(to.generation)
-  return writer.raw(more ?? Buffer.alloc(0)).toBuffer()
+  const from = { name: 'x', generation: 99 }
+  const bytes = encode(proto.Hello, { protocolMin: min, protocolMax: max, cluster, from, to, padding: NO_BYTES })
+  return Buffer.concat([Buffer.from(before), bytes, more ?? NO_BYTES])
 }
 
 function verdict(response: Buffer | undefined): { accepted: boolean; protocol?: number; why?: string } {
-  const reader = new ByteReader(response as Buffer)
-  assert.is(reader.raw(4).toString(), 'JKDW')
-  return reader.u8() === 0 ? { accepted: true, protocol: reader.u8() } : { accepted: false, why: reader.text() }
+  const { protocol, refusal } = decode(proto.Welcome, response as Buffer)
+  return protocol > 0 ? { accepted: true, protocol } : { accepted: false, why: refusal }
 }
 
 test('a peer has one link for each channel, and both sides know each other', () => {
@@ -191,7 +192,7 @@ test('keeping a peer twice has no effect', () => {
 
 const HELLOS: readonly (readonly [string, Hello, RegExp | null])[] = [
   ['the right one', {}, null],
-  ['one with fields that are not known yet', { more: Buffer.from('more') }, null],
+  ['one with fields that are not known yet', { more: Buffer.of(14 << 3, 1) }, null],
   ['one of a wider range of protocols', { min: 0, max: PROTOCOL_MAX + 9 }, null],
   ['one of another cluster', { cluster: 'other' }, /cluster/],
   ['one for an earlier instance of the name', { to: { name: 'b', generation: 21 } }, /generation/],
@@ -199,7 +200,7 @@ const HELLOS: readonly (readonly [string, Hello, RegExp | null])[] = [
   ['one for another name', { to: { name: 'c', generation: 22 } }, /another member/],
   ['one that speaks later protocols only', { min: PROTOCOL_MAX + 1, max: PROTOCOL_MAX + 3 }, /protocol/],
   ['one that speaks earlier protocols only', { min: 0, max: PROTOCOL_MIN - 1 }, /protocol/],
-  ['one that is none', { magic: 'HTTP' }, /no hello/],
+  ['one that is none', { before: 'GET / HTTP/1.1' }, /no hello/],
 ]
 
 test('a rejection does not reveal the cluster, the member or its process, and the log does', () => {

@@ -19,7 +19,7 @@
  * part may have been written, and the error says so.
  */
 
-import type { ValueOf } from '../../lib/layout.ts'
+import type { ValueOf } from '../../lib/protobuf.ts'
 import { CacheError } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
 import type { Timing } from '../../model/timing.ts'
@@ -35,7 +35,8 @@ import {
   MAX_WRITTEN_BYTES,
   TRANSACTION_RETRY_MS,
 } from '../options.ts'
-import { LOCK, type LockedWrite, type Reply, SPECULATE, UNLOCK } from '../remote/call-table.ts'
+import type { Reply } from '../remote/call-parts.ts'
+import { LOCK, type LockedWrite, SPECULATE, UNLOCK } from '../remote/lock-calls.ts'
 import { type CallDone, gather, MemberCalls } from '../remote/member-calls.ts'
 import type { ReplicaReads } from '../replica-reads.ts'
 import { type ResponseRoom, UNKNOWN_BYTES, whenRoom } from '../response-room.ts'

@@ -21,7 +21,7 @@ import type { Context } from '../context.ts'
 import { OperationRunner, type Writes } from '../execute/operation-runner.ts'
 import { Flag, Op, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
 import { LOCK_MS } from '../options.ts'
-import type { Locked, LockedWrite } from '../remote/call-table.ts'
+import type { Locked, LockedWrite } from '../remote/lock-calls.ts'
 import { RemoteCollection, RemoteCommands } from './remote-collection.ts'
 
 /** The estimated memory of an entry in addition to its key and value, for `Op.Describe`. */

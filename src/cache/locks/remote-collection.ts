@@ -19,7 +19,7 @@ import type { Entry } from '../../model/entry.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import type { CollectionKind } from '../../model/item.ts'
 import { MIN_PREDICTIONS, PREDICTION_GROWTH } from '../options.ts'
-import type { SpeculationRequest, SpeculationResponse } from '../remote/call-table.ts'
+import type { SpeculationRequest, SpeculationResponse } from '../remote/lock-calls.ts'
 
 /**
  * If a command equals one of the last `LOOP_COMMANDS` commands with known results, it is probably

@@ -13,7 +13,7 @@
 
 import { MAX_COLLECTION_BYTES, SpeculativeRunner } from '../../collections/index.ts'
 import { coalesced, type Timer } from '../../lib/clock.ts'
-import type { ValueOf } from '../../lib/layout.ts'
+import type { ValueOf } from '../../lib/protobuf.ts'
 import { Entry, isCollection } from '../../model/entry.ts'
 import { CacheError } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
@@ -33,15 +33,15 @@ import {
   MAX_WAITING_LOCKS,
   MAX_WRITTEN_BYTES,
 } from '../options.ts'
+import type { Reply } from '../remote/call-parts.ts'
 import {
   LOCK,
   type Locked,
   type LockedWrite,
-  type Reply,
   SPECULATE,
   type SpeculationResponse,
   UNLOCK,
-} from '../remote/call-table.ts'
+} from '../remote/lock-calls.ts'
 import { gather, MemberCalls } from '../remote/member-calls.ts'
 
 export type LockResponse = ValueOf<typeof LOCK.response>

@@ -9,8 +9,7 @@
  */
 
 import { CallKind } from '../../generated/peer.ts'
-import { ByteWriter } from '../../lib/bytes.ts'
-import { block, bool, decode, encode, list, struct, text, u8, u16, u32, u48 } from '../../lib/layout.ts'
+import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CacheError } from '../../model/errors.ts'
 import { databaseOf } from '../../model/stored-key.ts'
 import { Timing } from '../../model/timing.ts'
@@ -30,16 +29,39 @@ import {
 } from './operation-messages.ts'
 import type { RequestRouter } from './request-router.ts'
 
-const REQUEST = struct({
-  slot: u16,
-  timeoutMs: u32,
-  heardBytes: u48,
-  ack: u8,
-  stores: bool,
-  keys: list(u32, block),
-  body: block,
-  origin: text,
-})
+interface FunctionCall {
+  readonly slot: number
+  readonly timeoutMs: number
+  readonly heardBytes: number
+  readonly ack: number
+  readonly stores: boolean
+  readonly keys: readonly Buffer[]
+  readonly body: Buffer
+  readonly origin: string
+}
+
+/**
+ * A call of kind `CallKind.FUNCTION`:
+ *
+ *     u16 slot | u32 ms to wait | u48 count of the response window | u8 ack | u8 stores
+ *     | u32 n | n x (u32 length | key) | u32 length | body | text origin
+ */
+export function encodeFunction({ slot, timeoutMs, heardBytes, ack, stores, keys, body, origin }: FunctionCall): Buffer {
+  const writer = new ByteWriter(256).u16(slot).u32(timeoutMs).u48(heardBytes).u8(ack)
+  writer.u8(stores ? 1 : 0).u32(keys.length)
+  for (const key of keys) writer.block(key)
+  return writer.block(body).text(origin).view()
+}
+
+/** Decodes a call from a copy of `bytes`. Throws a `MalformedError`. */
+export function decodeFunction(bytes: Buffer): FunctionCall {
+  const reader = new ByteReader(Buffer.from(bytes))
+  const [slot, timeoutMs, heardBytes] = [reader.u16(), reader.u32(), reader.u48()]
+  const [ack, stores] = [reader.u8(), reader.u8() === 1]
+  const keys: Buffer[] = []
+  for (let left = reader.u32(); left > 0; left--) keys.push(reader.block())
+  return { slot, timeoutMs, heardBytes, ack, stores, keys, body: reader.block(), origin: reader.text() }
+}
 
 /** Runs a request as one atomic unit, and checks its operations before it executes them. */
 export type RunUnit = (
@@ -80,7 +102,7 @@ export class AtomicRequests {
       room,
       execute: (confirmMs) => this.#execute(request, slot, ack, confirmMs, timing, done),
       encode: (timeoutMs, _sentMs, heardBytes) =>
-        encode(REQUEST, { slot, timeoutMs, heardBytes, ack, stores, keys, body: request.encode(), origin }),
+        encodeFunction({ slot, timeoutMs, heardBytes, ack, stores, keys, body: request.encode(), origin }),
       onResponse: (reader) => {
         onResult(reader.block())
         readTiming(reader, timing)
@@ -138,7 +160,7 @@ export class AtomicRequests {
 
   /** Executes a request of another member. */
   #serve(from: string, request: Buffer, timing: Timing, respond: (response: Buffer) => void): void {
-    const { slot, timeoutMs, heardBytes, ack, stores, keys, body, origin } = decode(REQUEST, request)
+    const { slot, timeoutMs, heardBytes, ack, stores, keys, body, origin } = decodeFunction(request)
     const { handler } = this
     const [first] = keys
     if (handler === null || first === undefined) {

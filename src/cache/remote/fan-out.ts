@@ -11,7 +11,8 @@ import { CacheError, type Done } from '../../model/errors.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import type { Context } from '../context.ts'
 import { FAN_OUT_RETRY_MS, REPLAN_MS } from '../options.ts'
-import type { FanOutCall, Reply } from './call-table.ts'
+import type { Reply } from './call-parts.ts'
+import type { FanOutCall } from './call-table.ts'
 import { gather, MemberCalls } from './member-calls.ts'
 
 interface FanOutMember {

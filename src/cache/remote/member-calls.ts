@@ -4,13 +4,13 @@
  */
 
 import type { CallKind } from '../../generated/peer.ts'
-import { decode, encode, type Layout } from '../../lib/layout.ts'
+import type { Codec } from '../../lib/protobuf.ts'
 import type { CacheCalls } from '../ownership.ts'
 
 export interface Call<Request, Response> {
   readonly kind: CallKind
-  readonly request: Layout<Request>
-  readonly response: Layout<Response>
+  readonly request: Codec<Request>
+  readonly response: Codec<Response>
 }
 
 /** The callback of a call to another member. If `failure` is set, `response` is `null`. */
@@ -28,15 +28,15 @@ export class MemberCalls {
    */
   handle<Q, R>(call: Call<Q, R>, handler: (request: Q, respond: (response: R) => void) => void): void {
     this.#calls.handle(call.kind, (_from, body, respond) => {
-      handler(decode(call.request, body), (response) => respond?.(encode(call.response, response)))
+      handler(call.request.decode(body), (response) => respond?.(call.response.encode(response)))
     })
   }
 
   /** Calls another member, see `CacheCalls.call`. The callback may keep the decoded response. */
   call<Q, R>(name: string, call: Call<Q, R>, request: Q, timeoutMs: number, done: CallDone<R>, now?: boolean): void {
     const answered: CallDone<Buffer> = (failure, body) =>
-      done(failure, body === null ? null : decode(call.response, body))
-    this.#calls.call(name, call.kind, encode(call.request, request), timeoutMs, answered, now)
+      done(failure, body === null ? null : call.response.decode(body))
+    this.#calls.call(name, call.kind, call.request.encode(request), timeoutMs, answered, now)
   }
 
   /** Calls several members at once. `done` gets the responses of those that have answered. */

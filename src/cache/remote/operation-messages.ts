@@ -6,7 +6,6 @@
 import { CallKind } from '../../generated/peer.ts'
 import { ByteReader, ByteWriter, copyBytes, MalformedError } from '../../lib/bytes.ts'
 import { codes } from '../../lib/codes.ts'
-import { type Layout, nullable } from '../../lib/layout.ts'
 import { NameCache } from '../../lib/name-cache.ts'
 import { Entry } from '../../model/entry.ts'
 import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
@@ -340,14 +339,13 @@ export function readVersion(reader: ByteReader, into: Result): void {
   into.writer = WRITERS.nameAt(reader.buffer, reader.skip(length), length)
 }
 
-/** First byte of the response to an operation or a scan. */
+/** First byte of the response to an operation. */
 export const ResponseStatus = codes('ResponseStatus', {
   Done: 0,
   /** In a batch: a GET has found an entry, which follows in a short form. */
   Value: 1,
   /**
-   * Not executed: the receiver is not the primary of the slot, or a fan-out query was based on an
-   * outdated routing table. In the response to an operation, this byte is followed by the slot's
+   * Not executed: the receiver is not the primary of the slot. This byte is followed by the slot's
    * leadership term as the receiver knows it.
    */
   Refused: 2,
@@ -371,7 +369,13 @@ export const ResponseStatus = codes('ResponseStatus', {
  * The encoding of the leadership term that follows `ResponseStatus.Refused` in the response to an
  * operation. It is the slot's term as the refusing member knows it, or `null`.
  */
-export const KNOWN_TERM: Layout<Term | null> = nullable({ write: encodeTerm, read: decodeTerm })
+export const KNOWN_TERM = {
+  write(writer: ByteWriter, term: Term | null): void {
+    writer.u8(term === null ? 0 : 1)
+    if (term !== null) encodeTerm(writer, term)
+  },
+  read: (reader: ByteReader): Term | null => (reader.u8() === 1 ? decodeTerm(reader) : null),
+}
 
 export function writeError(writer: ByteWriter, error: CacheError): ByteWriter {
   if (error instanceof NoRoomError) return writer.u8(ResponseStatus.NoRoom).u32(error.bytes)

@@ -6,8 +6,9 @@
  * covers only one member, as in Redis Cluster.
  */
 import type { Cluster, MemberCall } from '../../cache/cache.ts'
+import * as proto from '../../generated/peer.ts'
 import { CallKind } from '../../generated/peer.ts'
-import { block, list, rest, u32 } from '../../lib/layout.ts'
+import { mapped } from '../../lib/protobuf.ts'
 import { type Done, mapDone } from '../../model/errors.ts'
 import { argumentsOf } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
@@ -24,8 +25,16 @@ import { type CommandTable, resolveCommand } from '../table/command-table.ts'
  */
 const PART: MemberCall<readonly Buffer[], Buffer> = {
   kind: CallKind.COMMAND_PART,
-  request: list(u32, block),
-  response: rest,
+  request: mapped(
+    proto.CommandPartRequest,
+    (words) => ({ words }),
+    ({ words }) => words,
+  ),
+  response: mapped(
+    proto.CommandPartResponse,
+    (result) => ({ result }),
+    ({ result }) => result,
+  ),
 }
 
 /**

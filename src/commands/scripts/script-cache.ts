@@ -12,9 +12,10 @@
 
 import { hash } from 'node:crypto'
 import type { Cache, Cluster, MemberCall } from '../../cache/cache.ts'
+import * as proto from '../../generated/peer.ts'
 import { CallKind } from '../../generated/peer.ts'
 import type { Clock } from '../../lib/clock.ts'
-import { block, list, text, u32 } from '../../lib/layout.ts'
+import { mapped } from '../../lib/protobuf.ts'
 import { forEachInSlices } from '../../lib/time-slice.ts'
 import { parseScript, type Script } from '../../scripting/index.ts'
 import { MemberSync } from '../member-sync.ts'
@@ -41,8 +42,16 @@ const FLUSH = 0x46
  */
 const LOADED_SCRIPTS: MemberCall<readonly string[], readonly Buffer[]> = {
   kind: CallKind.LOADED_SCRIPTS,
-  request: list(u32, text),
-  response: list(u32, block),
+  request: mapped(
+    proto.LoadedScriptsRequest,
+    (shas) => ({ shas }),
+    ({ shas }) => shas,
+  ),
+  response: mapped(
+    proto.LoadedScriptsResponse,
+    (sources) => ({ sources }),
+    ({ sources }) => sources,
+  ),
 }
 
 interface Stored {

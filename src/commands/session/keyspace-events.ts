@@ -11,8 +11,9 @@
  * Unlike in Redis, a subscriber gets events only for keys that its user may read.
  */
 import type { Cache, MemberCall } from '../../cache/cache.ts'
+import * as proto from '../../generated/peer.ts'
 import { CallKind } from '../../generated/peer.ts'
-import { checked, struct, text, u48 } from '../../lib/layout.ts'
+import { atMost, mapped, shortText } from '../../lib/protobuf.ts'
 import type { ChangeListener, KeyEvent } from '../../model/key-event.ts'
 import { MemberSync } from '../member-sync.ts'
 import type { PubSub } from './pubsub.ts'
@@ -37,7 +38,11 @@ interface Setting {
   readonly ms: number
 }
 
-const SETTING = struct<Setting>({ flags: text, ms: checked(u48, 'the time of a setting', (ms) => ms < 2 ** 47) })
+const SETTING = mapped(
+  proto.KeyspaceEvents,
+  (setting: Setting) => setting,
+  ({ flags, ms }) => ({ flags: shortText(flags), ms: atMost(ms, 2 ** 47 - 1, 'the time of a setting') }),
+)
 /**
  * The call by which two members reconcile `notify-keyspace-events`: the request has the caller's
  * setting, and the response has the newer of the two members' settings.

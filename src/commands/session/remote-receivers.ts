@@ -12,9 +12,10 @@
  * values, until the tracked clients are certain to have been closed.
  */
 import type { Cache, MemberCall } from '../../cache/cache.ts'
+import * as proto from '../../generated/peer.ts'
 import { CallKind } from '../../generated/peer.ts'
 import { type Clock, coalesced, type Timer } from '../../lib/clock.ts'
-import { block, list, nullable, struct, text, u32, u48 } from '../../lib/layout.ts'
+import { mapped } from '../../lib/protobuf.ts'
 import { type Done, mapDone } from '../../model/errors.ts'
 import { deliver, type ReceiverLink, type TrackedClient, type TrackedSession, userOf } from './tracked-client.ts'
 
@@ -84,8 +85,16 @@ export interface Whereabouts {
 
 const FIND: MemberCall<number, Whereabouts | null> = {
   kind: CallKind.FIND_CLIENT,
-  request: u48,
-  response: nullable(struct({ member: text, user: text })),
+  request: mapped(
+    proto.FindClientRequest,
+    (id) => ({ id }),
+    ({ id }) => id,
+  ),
+  response: mapped(
+    proto.FindClientResponse,
+    (found) => ({ found: found ?? undefined }),
+    ({ found }) => found ?? null,
+  ),
 }
 
 /**
@@ -94,12 +103,27 @@ const FIND: MemberCall<number, Whereabouts | null> = {
  */
 const REPORT: MemberCall<Report, readonly number[]> = {
   kind: CallKind.INVALIDATIONS,
-  request: struct({
-    from: u48,
-    receivers: list(u32, u48),
-    invalidations: list(u32, struct({ id: u48, user: text, keys: nullable(list(u32, block)) })),
-  }),
-  response: list(u32, u48),
+  request: mapped(
+    proto.InvalidationsRequest,
+    (report) => ({
+      ...report,
+      invalidations: report.invalidations.map(({ id, user, keys }) => ({
+        id,
+        user,
+        keys: keys ?? [],
+        isAll: keys === null,
+      })),
+    }),
+    (report) => ({
+      ...report,
+      invalidations: report.invalidations.map(({ id, user, keys, isAll }) => ({ id, user, keys: isAll ? null : keys })),
+    }),
+  ),
+  response: mapped(
+    proto.InvalidationsResponse,
+    (ids) => ({ ids }),
+    ({ ids }) => ids,
+  ),
 }
 
 type Members = Pick<Cache, 'cluster' | 'topology'>

@@ -8,9 +8,11 @@
  * messages are queued. Keyspace notifications are not held back.
  */
 import type { Cache, Cluster, MemberCall } from '../../cache/cache.ts'
+import * as proto from '../../generated/peer.ts'
 import { CallKind } from '../../generated/peer.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
-import { bool, nothing, struct, text, u32 } from '../../lib/layout.ts'
+import { codecOf } from '../../lib/protobuf.ts'
+import { NOTHING, NUMBER } from '../../model/proto-values.ts'
 
 /**
  * How long publishing is held back at most while the subscribers of a stopping member reconnect. A
@@ -26,12 +28,12 @@ export const MAX_QUEUED_BYTES = 4 * 1024 * 1024
 /** Estimated memory of the objects that a queued message keeps alive. */
 const MESSAGE_OVERHEAD_BYTES = 1024
 
-const HOLD: MemberCall<{ readonly member: string; readonly holds: boolean }, void> = {
+const HOLD: MemberCall<proto.HoldMessagesRequest, void> = {
   kind: CallKind.HOLD_MESSAGES,
-  request: struct({ member: text, holds: bool }),
-  response: nothing,
+  request: codecOf(proto.HoldMessagesRequest),
+  response: NOTHING,
 }
-const COUNT: MemberCall<void, number> = { kind: CallKind.SUBSCRIPTIONS, request: nothing, response: u32 }
+const COUNT: MemberCall<void, number> = { kind: CallKind.SUBSCRIPTIONS, request: NOTHING, response: NUMBER }
 
 /** What the handover needs to know about the clients of this member. */
 export interface Subscribers {

@@ -8,11 +8,12 @@
  * read in time slices.
  */
 import type { Cluster, MemberCall } from '../../cache/cache.ts'
+import * as proto from '../../generated/peer.ts'
 import { CallKind } from '../../generated/peer.ts'
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { matchesGlob } from '../../lib/glob.ts'
-import { block, list, nullable, oneOf, rest, struct, u32 } from '../../lib/layout.ts'
+import { decode, encodeWithBulk, mapped, required } from '../../lib/protobuf.ts'
 import { forEachInSlices } from '../../lib/time-slice.ts'
 import { CacheError, type Done, mapDone } from '../../model/errors.ts'
 import type { ChannelKind, PubSub } from './pubsub.ts'
@@ -34,11 +35,23 @@ interface CountQuery {
   readonly channels: readonly Buffer[]
 }
 
+const { CHANNEL, SHARD, PATTERN } = proto.SubscriptionKind
+const KIND_NUMBERS = { channel: CHANNEL, shard: SHARD, pattern: PATTERN }
+const KINDS: Record<number, NameQuery['kind']> = { [CHANNEL]: 'channel', [SHARD]: 'shard', [PATTERN]: 'pattern' }
+
 /** The call that asks a member for the number of its subscribers of each channel. */
 const SUBSCRIBERS: MemberCall<CountQuery, readonly number[]> = {
   kind: CallKind.SUBSCRIBERS,
-  request: struct({ kind: oneOf(['channel', 'shard'] as const), channels: list(u32, block) }),
-  response: list(u32, u32),
+  request: mapped(
+    proto.SubscribersRequest,
+    ({ kind, channels }) => ({ isSharded: kind === 'shard', channels }),
+    ({ isSharded, channels }): CountQuery => ({ kind: isSharded ? 'shard' : 'channel', channels }),
+  ),
+  response: mapped(
+    proto.SubscribersResponse,
+    (counts) => ({ counts }),
+    ({ counts }) => counts,
+  ),
 }
 /**
  * The call that asks a member for its subscribed channels or patterns, each prefixed with its
@@ -46,8 +59,16 @@ const SUBSCRIBERS: MemberCall<CountQuery, readonly number[]> = {
  */
 const NAMES: MemberCall<NameQuery, Buffer | null> = {
   kind: CallKind.SUBSCRIBED_NAMES,
-  request: struct({ kind: oneOf(['channel', 'shard', 'pattern'] as const), matching: nullable(block) }),
-  response: nullable(rest),
+  request: mapped(
+    proto.SubscribedNamesRequest,
+    ({ kind, matching }) => ({ kind: KIND_NUMBERS[kind], matching: matching ?? undefined }),
+    ({ kind, matching = null }) => ({ kind: required(KINDS[kind], 'the kind of subscriptions'), matching }),
+  ),
+  response: {
+    encode: (names) =>
+      encodeWithBulk(proto.SubscribedNamesResponse, {}, names === null ? [] : [(writer) => writer.raw(names)]),
+    decode: (bytes) => decode(proto.SubscribedNamesResponse, bytes).names ?? null,
+  },
 }
 
 type Members = Pick<Cluster, 'ask' | 'answer'>

@@ -5,23 +5,25 @@
  */
 import { countOf, durationOf, listOf } from '../../lib/words.ts'
 
-export type EventKind =
+export const EVENT_KINDS = [
   /** A new process of the member was seen: the member has started or restarted. */
-  | 'started'
+  'started',
   /** The member left as planned. */
-  | 'stopped'
+  'stopped',
   /** The member was declared dead. */
-  | 'failed'
+  'failed',
   /** All slots of the member are in sync for the first time. */
-  | 'ready'
+  'ready',
   /** The member became the primary of slots that had no primary. */
-  | 'took-over'
+  'took-over',
   /** The member took over slots of which no replica was in sync, so entries were lost. */
-  | 'lost'
+  'lost',
   /** The member transferred slots to others. */
-  | 'transferred'
+  'transferred',
   /** The member began to evict entries. */
-  | 'full'
+  'full',
+] as const
+export type EventKind = (typeof EVENT_KINDS)[number]
 
 export interface EventRecord {
   readonly kind: EventKind

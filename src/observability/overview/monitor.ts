@@ -4,15 +4,18 @@
  */
 
 import type { CacheCalls, ClusterInfo, Topology } from '../../cache/index.ts'
+import * as proto from '../../generated/peer.ts'
 import { CallKind } from '../../generated/peer.ts'
 import { type Clock, type Timer, untilNext } from '../../lib/clock.ts'
+import { decode, encode } from '../../lib/protobuf.ts'
 import { isLive } from '../../model/member-state.ts'
 import type { MissProjection } from '../../model/miss-projection.ts'
 import type { ResizeCommand } from '../memory-advice.ts'
+import { MONITOR_RESPONSE } from '../messages.ts'
 import type { RefusalLog } from '../refusal-log.ts'
 import { CopyProgress } from './copy-progress.ts'
 import { EventLog, NOTICE_MS } from './events.ts'
-import { type Counters, History, KEPT_SAMPLES, type Sample, STEP_MS } from './history.ts'
+import { type Counters, History, KEPT_SAMPLES, STEP_MS } from './history.ts'
 import { overviewOf } from './overview.ts'
 import type { MemberFigures, Overview } from './overview-types.ts'
 
@@ -36,15 +39,6 @@ export interface SlotCounters {
   readonly failedOver: number
   readonly lost: number
   readonly transferred: number
-}
-
-interface Answer extends MemberFigures {
-  /**
-   * A copy of the asking member's own history, which the responding member has fetched earlier. The
-   * copy lets the asking member regain its history after a restart, so it is sent only when that
-   * member asks for all samples.
-   */
-  readonly yours: readonly Sample[]
 }
 
 export interface MonitorParts {
@@ -103,9 +97,9 @@ export class Monitor {
     this.#parts = parts
     this.#history = new History(parts.bounds)
     parts.calls.handle(CallKind.MONITOR, (from, body, respond) => {
-      const afterStep = Number(body.toString())
+      const { afterStep } = decode(proto.MonitorRequest, body)
       const yours = afterStep === 0 ? (this.#others.get(from.name)?.samples ?? []) : []
-      respond?.(Buffer.from(JSON.stringify({ ...this.#ownFigures(afterStep), yours } satisfies Answer)))
+      respond?.(MONITOR_RESPONSE.encode({ ...this.#ownFigures(afterStep), yours }))
     })
   }
 
@@ -157,10 +151,10 @@ export class Monitor {
     if (open === 0) done()
     for (const name of names) {
       const known = this.#others.get(name)?.samples ?? []
-      const after = String(known.at(-1)?.[0] ?? 0)
-      calls.call(name, CallKind.MONITOR, Buffer.from(after), ASK_MS, (_failure, body) => {
+      const request = encode(proto.MonitorRequest, { afterStep: known.at(-1)?.[0] ?? 0 })
+      calls.call(name, CallKind.MONITOR, request, ASK_MS, (_failure, body) => {
         if (body !== null) {
-          const { yours, ...figures } = JSON.parse(body.toString()) as Answer
+          const { yours, ...figures } = MONITOR_RESPONSE.decode(body)
           this.#history.restore(yours)
           this.#others.set(name, { ...figures, samples: [...known, ...figures.samples].slice(-KEPT_SAMPLES) })
         }

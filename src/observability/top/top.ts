@@ -11,6 +11,7 @@ import { isLive } from '../../model/member-state.ts'
 import type { MissProjection } from '../../model/miss-projection.ts'
 import type { MissReason } from '../../model/removal-reason.ts'
 import type { ResizeCommand } from '../memory-advice.ts'
+import { TOP_RESPONSE } from '../messages.ts'
 import type { RefusalLog } from '../refusal-log.ts'
 import type { SlowLog } from '../slow-log.ts'
 import { type MemberTop, reportOf, slowestOf } from './report.ts'
@@ -40,9 +41,7 @@ export class Top {
     this.#parts = parts
     this.#traffic = new Traffic(parts)
     this.#survey = new Survey(parts)
-    parts.calls.handle(CallKind.TOP, (_from, _body, respond) =>
-      respond?.(Buffer.from(JSON.stringify(this.#ownFigures()))),
-    )
+    parts.calls.handle(CallKind.TOP, (_from, _body, respond) => respond?.(TOP_RESPONSE.encode(this.#ownFigures())))
   }
 
   /** The misses of this member, by reason. */
@@ -66,7 +65,7 @@ export class Top {
     for (const { name } of others) {
       calls.call(name, CallKind.TOP, NO_BYTES, ASK_MS, (_failure, body) => {
         if (body === null) missing.push(name)
-        else heard.push(JSON.parse(body.toString()) as MemberTop)
+        else heard.push(TOP_RESPONSE.decode(body))
         finish()
       })
     }

@@ -16,7 +16,6 @@ import {
 } from '../../../src/cache/remote/operation-messages.ts'
 import { CallKind } from '../../../src/generated/peer.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
-import { decode, encode } from '../../../src/lib/layout.ts'
 import { Entry, ValueKind } from '../../../src/model/entry.ts'
 import { CacheError, ERRORS, type ErrorCode } from '../../../src/model/errors.ts'
 import { EventCode } from '../../../src/model/key-event.ts'
@@ -282,7 +281,7 @@ test('a request for slots is decoded as it was encoded', () => {
   fc.assert(
     fc.property(fc.record({ cursor: u32, count: u32, database: fc.integer({ min: 0, max: 15 }) }, plain), (request) =>
       assert.equal(
-        decode(CURSOR_SCAN.request, encode(CURSOR_SCAN.request, { primaryVersion: 1, query: request })).query,
+        CURSOR_SCAN.request.decode(CURSOR_SCAN.request.encode({ primaryVersion: 1, query: request })).query,
         request,
       ),
     ),
@@ -292,7 +291,7 @@ test('a request for slots is decoded as it was encoded', () => {
 test('a scan is decoded as it was encoded', () => {
   fc.assert(
     fc.property(scans, (scan) =>
-      assert.equal(decode(SCAN.request, encode(SCAN.request, { primaryVersion: 1, query: scan })).query, scan),
+      assert.equal(SCAN.request.decode(SCAN.request.encode({ primaryVersion: 1, query: scan })).query, scan),
     ),
   )
 })
@@ -311,8 +310,8 @@ test('a page is decoded as it was encoded, with or without values, and its entri
   const entries = [held('a', 'one'), held('b', ''), held('\xff\x00', 'three')].map((each) => fill(new Entry(), each))
   for (const scannedTo of [null, Buffer.from('b'), Buffer.alloc(0)]) {
     for (const values of [true, false]) {
-      const body = encode(SCAN.response, { entries: entries.map((entry) => entry.copy(values)), scannedTo })
-      const page = decode(SCAN.response, body)
+      const body = SCAN.response.encode({ entries: entries.map((entry) => entry.copy(values)), scannedTo })
+      const page = SCAN.response.decode(body)
       assert.ok(page !== null && page !== 'refused' && !(page instanceof CacheError))
       body.fill(0)
       assert.equal(page.scannedTo, scannedTo)
@@ -349,15 +348,6 @@ test('a message that is truncated at any byte is malformed', () => {
   }
   const told = new ByteWriter()
   writeOutcome(told, outcome)
-  const scan: PartQuery = {
-    prefix: Buffer.from('p'),
-    suffix: Buffer.from('s'),
-    after: Buffer.from('a'),
-    values: true,
-    isSmall: false,
-  }
-  const page = { entries: [fill(new Entry(), held('a', 'one'))], scannedTo: Buffer.from('b') }
-  const cursorScan = (body: Buffer): unknown => decode(CURSOR_SCAN.request, body)
   const cases: readonly (readonly [Buffer, (body: Buffer) => unknown])[] = [
     [encodeRequest(CallKind.OPERATION, [operation], 9, 5000), (body) => decodeRequest(CallKind.OPERATION, body)],
     [
@@ -365,9 +355,6 @@ test('a message that is truncated at any byte is malformed', () => {
       (body) => decodeRequest(CallKind.TRANSACTION, body),
     ],
     [told.toBuffer(), (body) => readOutcome(new ByteReader(body))],
-    [encode(CURSOR_SCAN.request, { primaryVersion: 1, query: { cursor: 2, count: 3, database: 0 } }), cursorScan],
-    [encode(SCAN.request, { primaryVersion: 1, query: scan }), (body) => decode(SCAN.request, body)],
-    [encode(SCAN.response, page), (body) => decode(SCAN.response, body)],
     [encodeError(new CacheError('BUSY', 'why')).subarray(1), (body) => readError(new ByteReader(body))],
   ]
   for (const [whole, parse] of cases) {
@@ -376,8 +363,8 @@ test('a message that is truncated at any byte is malformed', () => {
   }
 })
 
-test('a page with a count of four billion entries ends with its data', () => {
-  assert.throws(() => decode(SCAN.response, new ByteWriter().u8(0).u8(1).u8(0).u32(0xffffffff).toBuffer()), malformed)
+test('a page with a length of four billion bytes ends with its data', () => {
+  assert.throws(() => SCAN.response.decode(Buffer.from('10017affffffff0f', 'hex')), malformed)
 })
 
 test('a length never exceeds the received data', () => {

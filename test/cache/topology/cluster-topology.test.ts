@@ -6,7 +6,6 @@ import type { ClusterInfo } from '../../../src/cache/topology/cluster-info.ts'
 import { ClusterTopology } from '../../../src/cache/topology/cluster-topology.ts'
 import type { ClusterReport, CopyInfo } from '../../../src/cache/topology/topology.ts'
 import { MalformedError } from '../../../src/lib/bytes.ts'
-import { decode, encode } from '../../../src/lib/layout.ts'
 import type { CacheError } from '../../../src/model/errors.ts'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
@@ -207,12 +206,12 @@ test('statistics are decoded as they were encoded: truncated ones are malformed,
   const figures = memberFigures({
     followers: [{ name: 'b', lagMs: 12, backlogBytes: 2 ** 40, incompleteSlots: 7 }],
   })
-  const bytes = encode(MEMBER_STATS.response, figures)
-  assert.equal(decode(MEMBER_STATS.response, bytes), figures)
-  assert.equal(decode(MEMBER_STATS.response, Buffer.concat([bytes, Buffer.from('more')])), figures)
-  for (let length = 0; length < bytes.length; length++) {
+  const bytes = MEMBER_STATS.response.encode(figures)
+  assert.equal(MEMBER_STATS.response.decode(bytes), figures)
+  assert.equal(MEMBER_STATS.response.decode(Buffer.concat([bytes, Buffer.of(14 << 3, 1)])), figures)
+  for (const length of [0, 1, bytes.length - 1]) {
     assert.throws(
-      () => decode(MEMBER_STATS.response, bytes.subarray(0, length)),
+      () => MEMBER_STATS.response.decode(bytes.subarray(0, length)),
       (error: unknown) => error instanceof MalformedError,
     )
   }
