@@ -22,22 +22,10 @@
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
-import {
-  bool,
-  checked,
-  encode,
-  type Layout,
-  list,
-  rest,
-  struct,
-  text,
-  u16,
-  u32,
-  type ValueOf,
-} from '../../lib/layout.ts'
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../model/peer-protocol.ts'
 import type { AckClock } from '../peer-clocks.ts'
 import type { MemberIdentity, MemberRecord } from '../record.ts'
+import { bool, checked, encode, type Layout, list, rest, struct, text, u16, u32, type ValueOf } from './layout.ts'
 import { decodeRecord, encodeRecord, name, ordinal, shortBlock } from './record-codec.ts'
 
 export interface Ack {

@@ -5,10 +5,10 @@
  * that members of that version get the whole record.
  */
 
-import { checked, decode, encode, type Layout, rest, struct, text, u8, u16, u32, u48 } from '../../lib/layout.ts'
 import type { MemberState } from '../../model/member-state.ts'
 import { MAX_META_BYTES, type MemberMeta } from '../membership.ts'
 import { MAX_ORDINAL, type MemberRecord } from '../record.ts'
+import { checked, decode, encode, type Layout, rest, struct, text, u8, u16, u32, u48 } from './layout.ts'
 
 export const MAX_NAME_BYTES = 128
 /**

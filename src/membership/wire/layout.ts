@@ -1,12 +1,11 @@
 /**
  * Layouts: a layout describes a binary message once, and provides its encoder, its decoder and its
- * TypeScript type. Messages between members use layouts. Only those on hot paths are encoded by
- * hand, because a layout allocates an object for each value.
+ * TypeScript type. Only gossip uses layouts. Calls between members are defined in `peer.proto`.
  *
  * Decoders throw a `MalformedError`. They ignore bytes after the last known field, so that a later
  * release can append fields.
  */
-import { ByteReader, ByteWriter, MalformedError } from './bytes.ts'
+import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
 
 export interface Layout<T> {
   readonly write: (writer: ByteWriter, value: T) => void
@@ -27,20 +26,16 @@ export function decode<T>(layout: Layout<T>, bytes: Buffer): T {
   return layout.read(new ByteReader(Buffer.from(bytes)))
 }
 
-export const nothing: Layout<void> = { write: () => {}, read: () => {} }
 export const u8: Layout<number> = { write: (writer, value) => writer.u8(value), read: (reader) => reader.u8() }
 export const u16: Layout<number> = { write: (writer, value) => writer.u16(value), read: (reader) => reader.u16() }
 export const u32: Layout<number> = { write: (writer, value) => writer.u32(value), read: (reader) => reader.u32() }
 export const u48: Layout<number> = { write: (writer, value) => writer.u48(value), read: (reader) => reader.u48() }
-export const f64: Layout<number> = { write: (writer, value) => writer.f64(value), read: (reader) => reader.f64() }
 export const bool: Layout<boolean> = {
   write: (writer, value) => writer.u8(value ? 1 : 0),
   read: (reader) => reader.u8() === 1,
 }
 /** UTF-8 text of at most 255 bytes, after its length. */
 export const text: Layout<string> = { write: (writer, value) => writer.text(value), read: (reader) => reader.text() }
-/** Bytes after a 32-bit length. */
-export const block: Layout<Buffer> = { write: (writer, value) => writer.block(value), read: (reader) => reader.block() }
 /** All remaining bytes. */
 export const rest: Layout<Buffer> = {
   write: (writer, value) => writer.raw(value),
@@ -76,14 +71,6 @@ export function list<T>(count: Layout<number>, item: Layout<T>): Layout<readonly
   }
 }
 
-/** The layout of an optional value: a byte that says whether there is a value, then the value. */
-export function nullable<T>(layout: Layout<T>): Layout<T | null> {
-  return {
-    write: (writer, value) => (value === null ? writer.u8(0) : layout.write(writer.u8(1), value)),
-    read: (reader) => (bool.read(reader) ? layout.read(reader) : null),
-  }
-}
-
 /**
  * Wraps a layout so that its decoder rejects values that fail `isValid`. `what` names the value in
  * the error.
@@ -95,13 +82,4 @@ export function checked<T>(layout: Layout<T>, what: string, isValid: (value: T) 
     return value
   }
   return { write: layout.write, read }
-}
-
-/** The layout of one of up to 256 values, encoded as its index in `values`. */
-export function oneOf<T>(values: readonly T[]): Layout<T> {
-  const position = checked(u8, 'a choice', (at) => at < values.length)
-  return {
-    write: (writer, value) => writer.u8(values.indexOf(value)),
-    read: (reader) => values[position.read(reader)] as T,
-  }
 }

@@ -1,38 +1,25 @@
 /** Layouts: the bytes of each kind of field, and messages of other releases. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { MalformedError } from '../../src/lib/bytes.ts'
-import {
-  block,
-  bool,
-  checked,
-  decode,
-  encode,
-  list,
-  nullable,
-  struct,
-  text,
-  u8,
-  u16,
-  u32,
-} from '../../src/lib/layout.ts'
+import { MalformedError } from '../../../src/lib/bytes.ts'
+import { bool, checked, decode, encode, list, struct, text, u8, u16, u32 } from '../../../src/membership/wire/layout.ts'
+import { shortBlock } from '../../../src/membership/wire/record-codec.ts'
 
 const test = suite('layout')
 
 const MESSAGE = struct({
   count: checked(u16, 'the count', (count) => count < 1000),
   names: list(u8, text),
-  key: nullable(block),
+  key: shortBlock,
   isLast: bool,
 })
 const message = { count: 258, names: ['a', 'bc'], key: Buffer.from('k'), isLast: false }
-const bytes = Buffer.from('0102 02 0161 026263 01 000000016b 00'.replaceAll(' ', ''), 'hex')
+const bytes = Buffer.from('0102 02 0161 026263 00016b 00'.replaceAll(' ', ''), 'hex')
 const malformed = (error: unknown): boolean => error instanceof MalformedError
 
 test('fields are written in the order of the layout, and read back', () => {
   assert.equal(encode(MESSAGE, message), bytes)
   assert.equal(decode(MESSAGE, bytes), message)
-  assert.is(decode(MESSAGE, encode(MESSAGE, { ...message, key: null })).key, null)
 })
 
 test('fields of a later release are ignored', () => {
