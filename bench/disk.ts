@@ -46,7 +46,7 @@ function newStore(): Store {
 }
 
 function open(store: Store): Promise<Persistence> {
-  return Persistence.open(options.folder, OWNER, 'everysec', { clock, logger: SILENT, store })
+  return Persistence.open(options.folder, OWNER, 'everysec', { checkCopies: () => {}, clock, logger: SILENT, store })
 }
 
 function usedBytes(): number {

@@ -12,7 +12,7 @@ const ALLOWED: Readonly<Record<string, string>> = {
   'main.ts': 'server observability config lib',
   console: 'requests observability placement model lib npm:preact npm:uplot',
   server:
-    'node protocols commands connections requests observability cache persistence membership discovery store transport access config model lib',
+    'node protocols commands connections requests observability cache replication persistence membership discovery store transport access config model lib',
   node: 'cache replication membership discovery store placement transport model generated lib',
   protocols: 'commands connections requests observability cache access scripting model lib npm:@grpc npm:negotiator',
   commands: 'connections requests observability cache collections access scripting rdb model generated lib',

@@ -14,7 +14,7 @@ import { DiskLog, type DiskLogStats, type SyncMode } from './disk-log.ts'
 import { KEPT } from './file-names.ts'
 import { FolderLock } from './folder-lock.ts'
 import type { Owner } from './records.ts'
-import { type Recovered, type RecoveredStore, Recovery } from './recovery.ts'
+import { type Recovered, type RecoveredStore, Recovery, refuseMalformed } from './recovery.ts'
 import type { LoggedStore } from './snapshot.ts'
 
 export type { DiskLogStats as PersistenceStats } from './disk-log.ts'
@@ -23,6 +23,8 @@ export interface PersistenceParts {
   readonly clock: Clock
   readonly logger: Logger
   readonly store: RecoveredStore & LoggedStore & { log: StoreLog | null }
+  /** Throws a `MalformedError` if replication cannot read this record of `StoreLog.copies`. */
+  readonly checkCopies: (record: Buffer) => void
 }
 
 export class Persistence {
@@ -43,7 +45,7 @@ export class Persistence {
     path: string,
     owner: Owner,
     sync: SyncMode,
-    { clock, logger, store }: PersistenceParts,
+    { checkCopies, clock, logger, store }: PersistenceParts,
   ): Promise<Persistence> {
     await mkdir(path, { recursive: true })
     const disk = new FolderDisk(path)
@@ -56,6 +58,7 @@ export class Persistence {
     try {
       const recovered = await new Recovery(store, clock).run(disk, owner)
       if (isLost) throw new Error(`another process has taken the data directory ${path}`)
+      for (const record of recovered.copies) refuseMalformed('a record of copies', () => checkCopies(record))
       reportLosses(recovered, logger)
       const { records } = recovered
       logger.info({ records, ms: Math.round(clock.now() - startedMs), dataDir: path }, 'data loaded from disk')

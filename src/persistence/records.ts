@@ -78,13 +78,29 @@ export function fileHeader({ clusterId, name, unshardedDatabases = 0 }: Owner): 
     .toBuffer()
 }
 
+/** The error for a data directory that is not understood, and must not be read as empty. */
+export function notUnderstood(finding: string): Error {
+  return new Error(
+    `${finding}. The data directory is unchanged: start the release that wrote it, and ${MIGRATION_ADVICE}, ` +
+      'or use an empty folder',
+  )
+}
+
+export function hasMagic(start: Buffer): boolean {
+  return start.toString('latin1', 0, MAGIC.length) === MAGIC
+}
+
 /**
  * Reads the header of a file. Returns `null` if it is damaged. Throws an `Error` for another format
- * version.
+ * or version.
  */
 export function readFileHeader(reader: ByteReader, file: string, runsAlone: boolean): Owner | null {
   try {
-    if (reader.raw(MAGIC.length).toString() !== MAGIC) return null
+    const magic = reader.raw(Math.min(reader.remaining, MAGIC.length))
+    // A power cut can shorten a header or leave zeros in it, but leaves no other bytes.
+    if (magic.some((byte, i) => byte !== 0 && byte !== MAGIC.charCodeAt(i)))
+      throw notUnderstood(`${file} does not begin like a file of Jackdaw`)
+    if (!hasMagic(magic)) return null
     const version = reader.u8()
     if (version === VERSION_0_2 && !runsAlone) {
       throw new Error(

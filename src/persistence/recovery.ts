@@ -37,13 +37,15 @@ import { DATABASES } from '../model/stored-key.ts'
 import { decodeTagRules, type TagRule } from '../model/tags.ts'
 import { compareVersions } from '../model/version.ts'
 import type { Disk, DiskResult, FileSizes } from './disk.ts'
-import { anyNumberOf, fileNumberOf, numberOf } from './file-names.ts'
+import { anyNumberOf, fileNumberOf, numberOf, PART, resemblesData } from './file-names.ts'
 import {
   BATCH_HEADER_BYTES,
   batchBytes,
   fileHeader,
+  hasMagic,
   isIntact,
   nextBatch,
+  notUnderstood,
   type Owner,
   RECORD_COPIES,
   RECORD_DELTA,
@@ -212,6 +214,7 @@ export class Recovery {
    */
   *steps(disk: Disk, owner: Owner): Steps<Recovered> {
     const sizes = yield* resultOf<FileSizes>((done) => disk.list(done))
+    yield* this.#checkNames(disk, sizes)
     const names = [...sizes.keys()].sort((a, b) => fileNumberOf(a) - fileNumberOf(b))
     const snapshot = Math.max(0, ...names.map((name) => numberOf(name, 'snapshot')))
     const gap = Math.max(-1, ...names.map((name) => numberOf(name, 'gap')))
@@ -230,6 +233,7 @@ export class Recovery {
     }
     const current = files.slice(outdated.length).map((name) => [name, sizes.get(name) as number] as const)
     yield* this.#load(() => this.#readFiles(disk, new Map(current), owner))
+    if (this.#isDamaged && this.#records === 0) throw notUnderstood(`no record of ${files.join(' and ')} can be read`)
     return {
       records: this.#records,
       evicted: this.#store.stats().evictedTotal,
@@ -240,6 +244,20 @@ export class Recovery {
       copies: this.#copies,
       isIntact: !this.#isDamaged && outdated.length === 0,
       featureLevel: this.#featureLevel,
+    }
+  }
+
+  /**
+   * Throws if a file with an unknown name seems to have data, by its name or by its first bytes.
+   * Other files, such as `lost+found` or a dump of Redis, may share the folder.
+   */
+  *#checkNames(disk: Disk, sizes: FileSizes): Steps<void> {
+    for (const [file, size] of sizes) {
+      if (anyNumberOf(file) >= 0 || file === PART) continue
+      const start = Buffer.alloc(MAX_HEADER_BYTES)
+      // A read that fails, as that of a folder does, leaves the zeros.
+      if (size > 0) yield (done) => disk.read(file, 0, start, () => done())
+      if (resemblesData(file) || hasMagic(start)) throw notUnderstood(`this release knows no file named ${file}`)
     }
   }
 
@@ -374,7 +392,8 @@ export class Recovery {
       if (isPossible && end > buffer.length) return { end: at, intactEnd, isCut: end > fileEnd }
       if (isPossible && isIntact(buffer, at, bytes)) {
         if (this.#hasSkipped) this.#noteDamage(file)
-        this.#readRecords(new ByteReader(buffer, at + BATCH_HEADER_BYTES, end))
+        const records = new ByteReader(buffer, at + BATCH_HEADER_BYTES, end)
+        refuseMalformed(file, () => this.#readRecords(records))
         at = end
         intactEnd = end
         continue
@@ -508,6 +527,16 @@ function* resultOf<T>(call: (done: DiskResult<T>) => void): Steps<T> {
     })
   if (result instanceof Error) throw result
   return result
+}
+
+/** Runs `read` on bytes with a valid checksum, so a `MalformedError` means another format. */
+export function refuseMalformed(what: string, read: () => void): void {
+  try {
+    read()
+  } catch (error) {
+    if (!(error instanceof MalformedError)) throw error
+    throw notUnderstood(`${what} is intact, but this release cannot read it (${error.message})`)
+  }
 }
 
 function skipOldCopies(reader: ByteReader): void {

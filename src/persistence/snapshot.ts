@@ -15,10 +15,9 @@ import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN } from '../model/slot.ts'
 import type { TagRule } from '../model/tags.ts'
 import type { Disk, DiskDone, DiskFile } from './disk.ts'
+import { PART } from './file-names.ts'
 import { BATCH_BYTES, BATCH_HEADER_BYTES, BatchWriter, fileHeader, type Owner } from './records.ts'
 
-/** The file name of a snapshot while it is being written. */
-const PART = 'snapshot.part'
 /**
  * The minimum number of bytes that are added to the snapshot in each turn of the event loop.
  * Higher: requests wait longer.

@@ -24,6 +24,7 @@ import { RequestLog } from '../observability/request-log.ts'
 import type { Tracing } from '../observability/tracing.ts'
 import { Persistence } from '../persistence/index.ts'
 import { AdminServer, type ProbeResult } from '../protocols/http/index.ts'
+import { checkCopies } from '../replication/index.ts'
 import { GrpcStreams } from '../transport/grpc.ts'
 import { httpOrigin } from './banner.ts'
 import { Gossip } from './gossip-port.ts'
@@ -382,11 +383,10 @@ async function openPersistence(
 ): Promise<Persistence> {
   const runsAlone = discovery === 'none'
   const owner = { clusterId, name, unshardedDatabases: databaseBits(unshardedDatabases), runsAlone }
-  const persistence = await Persistence.open(path, owner, persistSync, { clock, logger, store: node.store }).catch(
-    (error: Error) => {
-      throw 'syscall' in error ? unusable(path, error) : error
-    },
-  )
+  const parts = { checkCopies, clock, logger, store: node.store }
+  const persistence = await Persistence.open(path, owner, persistSync, parts).catch((error: Error) => {
+    throw 'syscall' in error ? unusable(path, error) : error
+  })
   await warnOfRedisFiles(path, logger)
   node.restored()
   return persistence
