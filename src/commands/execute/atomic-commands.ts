@@ -331,7 +331,7 @@ export function requirement({ key, ms, counter, writer }: Watch): Operation {
   return operation
 }
 
-function encodeCall({ protocol, watches, commands }: AtomicCall): Buffer {
+export function encodeCall({ protocol, watches, commands }: Omit<AtomicCall, 'session'>): Buffer {
   const request = new ByteWriter(256).u8(COMMANDS_REQUEST).u8(protocol).u16(watches.length)
   for (const { key, ms, counter, writer } of watches) request.block(key).u48(ms).u16(counter).text(writer)
   request.u32(commands.length)
@@ -345,7 +345,7 @@ function encodeCall({ protocol, watches, commands }: AtomicCall): Buffer {
   return request.toBuffer()
 }
 
-function decodeRequest(reader: ByteReader, serveScript: ServeScript): Request {
+export function decodeRequest(reader: ByteReader, serveScript: ServeScript): Request {
   const protocol = reader.u8() as Protocol
   const watches: Watch[] = []
   for (let left = reader.u16(); left > 0; left--)
@@ -369,14 +369,14 @@ function decodeRequest(reader: ByteReader, serveScript: ServeScript): Request {
   return { protocol, watches, commands }
 }
 
-function encodeResult(result: Result): Buffer {
+export function encodeResult(result: Result): Buffer {
   if (typeof result === 'number') return Buffer.of(result)
   const writer = new ByteWriter(1 + 4 * result.length + bytesOf(result)).u8(0)
   for (const reply of result) writer.block(reply)
   return writer.view()
 }
 
-function decodeResult(result: Buffer, commands: number): Result {
+export function decodeResult(result: Buffer, commands: number): Result {
   const reader = new ByteReader(result)
   const status = reader.u8()
   if (status !== 0) return status === KEYS_CHANGED ? KEYS_CHANGED : FAILED

@@ -676,7 +676,7 @@ function mayUseKeys({ mayUse }: Atomic, command: ResolvedCommand, args: Argument
   return true
 }
 
-function encodeRequest({ script, user, keys, args, protocol }: ScriptInput, readOnly: boolean): Buffer {
+export function encodeRequest({ script, user, keys, args, protocol }: ScriptInput, readOnly: boolean): Buffer {
   const writer = new ByteWriter(256)
     .u8(readOnly ? 1 : 0)
     .u8(protocol)
