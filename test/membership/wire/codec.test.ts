@@ -276,13 +276,13 @@ test('packets of another cluster are foreign, and an unknown header is malformed
 })
 
 for (const [min, max, meets] of [
-  [3, 3, true],
-  [3, 5, true],
-  [0, 3, true],
-  [4, 5, false],
-  [1, 2, false],
+  [4, 4, true],
+  [4, 6, true],
+  [0, 4, true],
+  [5, 6, false],
+  [3, 3, false],
 ] as const) {
-  test(`packets of protocol versions ${min} to ${max} are ${meets ? 'accepted' : 'rejected'} by version 3`, () => {
+  test(`packets of protocol versions ${min} to ${max} are ${meets ? 'accepted' : 'rejected'} by version 4`, () => {
     const packet = codec.encodePacket([])
     packet.set([min, max, max], HEAD_BYTES - 3)
     assert.equal(codec.decodePacket(packet, 'a-0'), meets ? { ok: true, value: [] } : { ok: false, reason: 'protocol' })
