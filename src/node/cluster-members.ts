@@ -57,6 +57,11 @@ export class ClusterMembers implements Members {
   /** When discovery delivered its first result, in monotonic ms. */
   #discoveredMs = Number.POSITIVE_INFINITY
   #viewedNames = ''
+  /**
+   * Whether `view` includes a result of discovery. An earlier view expects a further member, so a
+   * failover would discard the entries from disk that only a single member may keep.
+   */
+  #isViewLoaded = false
 
   constructor(options: ClusterMembersOptions, clock: Clock, membership: Swim) {
     this.#options = options
@@ -131,6 +136,7 @@ export class ClusterMembers implements Members {
     const nowMs = this.#clock.now()
     const names = this.#ring.names(nowMs)
     this.#viewedNames = names.join()
+    this.#isViewLoaded = this.#snapshot.isLoaded
     this.view = new ClusterView({
       ringNames: names.filter((name) => !unsupported.has(name)),
       present,
@@ -173,7 +179,7 @@ export class ClusterMembers implements Members {
   mayStartAlone(): boolean {
     const { isLoaded, candidates, wanted } = this.#snapshot
     const { name, startWaitMs } = this.#options
-    if (!isLoaded || this.#membership.disagreement !== null) return false
+    if (!isLoaded || !this.#isViewLoaded || this.#membership.disagreement !== null) return false
     if (candidates.every((other) => other.name === name) && wanted.every((other) => other === name)) return true
     const waitedMs = this.#clock.now() - this.#discoveredMs
     return waitedMs >= startWaitMs || (waitedMs >= NOT_RUNNING_MS && this.unknown().length === 0)

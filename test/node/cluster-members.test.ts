@@ -1,0 +1,23 @@
+/** The members that a node expects. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Swim } from '../../src/membership/index.ts'
+import { ClusterMembers } from '../../src/node/cluster-members.ts'
+import type { FeatureLevel } from '../../src/node/feature-level.ts'
+import { FakeClock } from '../support/fake-clock.ts'
+
+const test = suite('cluster members')
+
+test('a member starts alone only when its view includes the result of discovery', () => {
+  const self = { name: 'a', generation: 1, meta: { zone: '' } }
+  const membership = { self: () => self, members: () => [], member: () => undefined, disagreement: null }
+  const options = { name: 'a', replicas: 1, startWaitMs: 1000, usesKubernetes: false }
+  const members = new ClusterMembers(options, new FakeClock(), membership as unknown as Swim)
+  members.refreshView(false, {} as FeatureLevel)
+  members.discovered({ candidates: [], wanted: [], isLoaded: true })
+  assert.equal([members.view.size, members.mayStartAlone()], [2, false])
+  members.refreshView(false, {} as FeatureLevel)
+  assert.equal([members.view.size, members.mayStartAlone()], [1, true])
+})
+
+test.run()
