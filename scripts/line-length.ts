@@ -6,7 +6,7 @@
 import { globSync, readFileSync } from 'node:fs'
 
 const MAX_COLUMNS = 100
-const DOCUMENTS = ['*.md', 'docs/**/*.md', 'charts/**/*.md', 'packages/client/*.md']
+const DOCUMENTS = ['*.md', 'docs/**/*.md', 'charts/**/*.md', 'packages/client/*.md', 'test/cluster/*.md']
 const SOURCES = ['{src,packages}/**/*.{ts,tsx}', 'test/**/*.ts', 'bench/**/*.ts', 'scripts/**/*.ts']
 const isGenerated = (path: string): boolean => /node_modules|\/dist\/|^src\/generated\//.test(path)
 
