@@ -20,8 +20,8 @@ LABEL org.opencontainers.image.title="Jackdaw" \
       org.opencontainers.image.licenses="MIT"
 RUN apt-get update && apt-get install --yes --no-install-recommends libjemalloc2 \
     && rm -rf /var/lib/apt/lists/*
-# Entries are stored outside the JavaScript heap (maxMemoryBytes). scripts/node-flags.ts explains the
-# flags, and the variables that let released memory go back to the system.
+# Entries are stored outside the JavaScript heap (maxMemoryBytes). src/launcher/node-flags.ts explains
+# the flags, and the variables that let released memory go back to the system.
 ENV NODE_ENV=production \
     NODE_OPTIONS="--max-old-space-size-percentage=25 --max-semi-space-size=2 --expose-gc --v8-pool-size=1" \
     LD_PRELOAD=libjemalloc.so.2 \

@@ -5,7 +5,7 @@
 import { writeFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
-import { MALLOC_VARIABLES, NODE_FLAGS } from '../scripts/node-flags.ts'
+import { MALLOC_VARIABLES, NODE_FLAGS } from '../src/launcher/node-flags.ts'
 import { freePorts } from '../test/support/free-ports.ts'
 import { runProgram } from './children.ts'
 import { HOST, programPath } from './machine.ts'

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
  * The command `jackdaw`. The program is TypeScript, which a new enough Node.js runs by itself. An
- * older one starts the one that came as a dependency.
+ * older one starts the one that came as a dependency. `jackdaw start` needs Node.js 26.
  */
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -9,8 +9,10 @@ import { constants } from 'node:os'
 import { fileURLToPath } from 'node:url'
 
 const main = new URL('../src/cli/main.ts', import.meta.url)
+const isNewEnough =
+  process.argv[2] === 'start' ? Number.parseInt(process.versions.node, 10) >= 26 : process.features.typescript
 
-if (process.features.typescript) {
+if (isNewEnough) {
   await import(main.href)
 } else {
   const node = fileURLToPath(new URL('../node_modules/node/bin/node', import.meta.url))

@@ -20,14 +20,10 @@ const dist = `${process.argv[2] ?? root}/dist`
 const REQUIRE = `import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);`
 const PACKAGE_FOLDER = `const packageFolder = import.meta.dirname + '/package/build';`
 
-/**
- * `jackdaw start` loads the bundle of the server instead of a second copy. The server reads the
- * bundle with OpenTelemetry only if tracing is on.
- */
-const bundlesBeside: Plugin = {
-  name: 'bundles-beside',
+/** The server reads the bundle with OpenTelemetry only if tracing is on. */
+const tracingBeside: Plugin = {
+  name: 'tracing-beside',
   setup({ onResolve }) {
-    onResolve({ filter: /^\.\.\/main\.ts$/ }, () => ({ path: './main.js', external: true }))
     onResolve({ filter: /^\.\.\/observability\/tracing\.ts$/ }, () => ({ path: './tracing.js', external: true }))
   },
 }
@@ -46,7 +42,7 @@ const { warnings } = await build({
   target: 'node26',
   banner: { js: `${REQUIRE} ${PACKAGE_FOLDER}` },
   define: { __dirname: 'packageFolder' },
-  plugins: [bundlesBeside],
+  plugins: [tracingBeside],
   logLevel: 'info',
 })
 // V8 keeps the source in memory, with two bytes for each character if a single one is not ASCII.

@@ -12,7 +12,6 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { parseArgs } from 'node:util'
-import { NODE_FLAGS } from './node-flags.ts'
 
 /** Of the first member. */
 const DEFAULT_PORTS = {
@@ -96,15 +95,11 @@ function startNode(name: string, i: number): ChildProcess {
     'log-level': 'warn',
   }
   const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)
-  const child = spawn(
-    process.execPath,
-    [...NODE_FLAGS, new URL('start.js', import.meta.url).pathname, ...args, ...passedOn],
-    {
-      stdio: ['ignore', 'inherit', 'inherit'],
-      // The terminal sends Ctrl-C to its process group. A second signal would end a member at once.
-      detached: true,
-    },
-  )
+  const child = spawn(process.execPath, [new URL('start.js', import.meta.url).pathname, ...args, ...passedOn], {
+    stdio: ['ignore', 'inherit', 'inherit'],
+    // The terminal sends Ctrl-C to its process group. A second signal would end a member at once.
+    detached: true,
+  })
   child.on('exit', (code, signal) => {
     console.error(`${name} ended (${signal ?? code})`)
     if (ending) return

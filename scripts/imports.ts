@@ -8,7 +8,8 @@ import { dirname, join, normalize, sep } from 'node:path'
 
 /** For each part: the parts and the npm packages or scopes (`npm:`) that it may import. */
 const ALLOWED: Readonly<Record<string, string>> = {
-  cli: 'main.ts client observability rdb model lib npm:commander npm:cli-progress',
+  cli: 'launcher client observability rdb model lib npm:commander npm:cli-progress',
+  launcher: '',
   'main.ts': 'server observability config lib',
   console: 'requests observability placement model lib npm:preact npm:uplot',
   server:

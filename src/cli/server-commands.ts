@@ -1,4 +1,5 @@
 /** Commands for servers: `start`, `ping`, `stats`, `flush` and `invalidate`. */
+import { launch } from '../launcher/launch.ts'
 import { EXIT, type ExitCode, UsageError } from './exit-code.ts'
 import { clientCommand, databaseCommand, type Session, type Shell, withClient } from './session.ts'
 import type { Terminal } from './terminal.ts'
@@ -29,14 +30,10 @@ export function addServerCommands(shell: Shell): void {
     .action(withClient<InvalidateOptions>(shell, invalidate))
 }
 
-/**
- * Runs the server in this process. The server's entry point parses `process.argv` itself, so the
- * word `start` is removed from the arguments first.
- */
+/** Turns this process into a server, which parses the arguments after `start` itself. */
 async function start(terminal: Terminal): Promise<void> {
   terminal.release()
-  process.argv.splice(2, 1)
-  await import('../main.ts')
+  await launch(process.argv.slice(3))
 }
 
 async function ping({ client, terminal, json }: Session<unknown>): Promise<ExitCode> {

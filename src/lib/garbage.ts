@@ -15,7 +15,7 @@
  * the whole heap would find it. That stops the process for tens of milliseconds. The last user of
  * such a buffer therefore calls `discard`, which frees its memory without a collection.
  *
- * Node needs the flag `--expose-gc` for this (scripts/node-flags.ts).
+ * Node needs the flag `--expose-gc` for this (src/launcher/node-flags.ts).
  */
 import { getHeapStatistics } from 'node:v8'
 import { isMarkedAsUntransferable } from 'node:worker_threads'

@@ -4,7 +4,7 @@
  */
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { NODE_FLAGS } from '../../scripts/node-flags.ts'
+import { NODE_FLAGS } from '../../src/launcher/node-flags.ts'
 import { freePorts } from './free-ports.ts'
 import { PATIENCE_MS, until } from './until.ts'
 

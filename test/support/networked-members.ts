@@ -5,8 +5,8 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { promisify } from 'node:util'
-import { NODE_FLAGS } from '../../scripts/node-flags.ts'
 import type { ClusterReport } from '../../src/cache/cache.ts'
+import { NODE_FLAGS } from '../../src/launcher/node-flags.ts'
 import type { Network } from './namespaces.ts'
 import { PATIENCE_MS, until } from './until.ts'
 

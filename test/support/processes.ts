@@ -4,8 +4,8 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { NODE_FLAGS } from '../../scripts/node-flags.ts'
 import type { ClusterReport } from '../../src/cache/cache.ts'
+import { NODE_FLAGS } from '../../src/launcher/node-flags.ts'
 import { freePorts } from './free-ports.ts'
 import type { Network } from './namespaces.ts'
 import { until } from './until.ts'

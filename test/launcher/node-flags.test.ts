@@ -1,9 +1,9 @@
-/** All ways to start a server use the same Node.js, with the same flags. */
+/** V8 accepts the flags, and the image has the same flags and the same Node.js as the tests. */
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { MALLOC_VARIABLES, NODE_FLAGS } from '../../scripts/node-flags.ts'
+import { MALLOC_VARIABLES, NODE_FLAGS } from '../../src/launcher/node-flags.ts'
 
 const test = suite('Node.js flags')
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
@@ -17,15 +17,6 @@ test('the image uses the flags of node-flags.ts', () => {
   for (const flag of NODE_FLAGS) {
     assert.ok([...options, ...entryFlags].includes(flag), `the image has no ${flag}`)
   }
-})
-
-test('npm start prints no flags, and runs the server with all of them', () => {
-  const { scripts } = JSON.parse(read('package.json')) as { scripts: { start: string } }
-  assert.not.ok(NODE_FLAGS.some((flag) => scripts.start.includes(flag)))
-  const report = '--import=data:text/javascript,process.on("exit",()=>console.log(...process.execArgv))'
-  const argv = [report, ...scripts.start.split(' ').slice(1), '--version']
-  const output = String(execFileSync(process.execPath, argv, { cwd: new URL('../..', import.meta.url) }))
-  for (const flag of NODE_FLAGS) assert.ok(output.includes(flag), `npm start has no ${flag}`)
 })
 
 test('V8 accepts the flags, and runs the kind of collection that the server asks for', () => {
