@@ -91,6 +91,8 @@ async function main(settings: Settings): Promise<void> {
   let passed = 0
   let failed = 0
   try {
+    const unknown = settings.only.find((part) => !SCENARIOS.some(({ name }) => name.includes(part)))
+    if (unknown !== undefined) throw new Error(`E2E_ONLY: no scenario has "${unknown}" in its name`)
     await requireTools(settings)
     const chosen = SCENARIOS.filter(
       ({ name, foundation }) => foundation || settings.only.some((part) => name.includes(part)),
