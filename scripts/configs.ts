@@ -1,7 +1,7 @@
 /**
  * `npm run configs`: validates k3d-config.yaml and skaffold.yaml with the schemas that k3d and
  * Skaffold publish in their Go modules. It needs `go` and `helm`, and downloads about 45 MB of
- * modules the first time. So it is part of `.ci/run` and not of `npm run check`.
+ * modules the first time. So it is part of `.ci/run --full` and not of `npm run check`.
  *
  * Helm does the validation: each schema becomes the schema of an empty chart, and the file its
  * values.

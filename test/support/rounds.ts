@@ -1,5 +1,5 @@
 /**
- * Returns how many seeds or random inputs a test tries: `quick` in `npm test`, and `full` in
+ * Returns how many seeds or random inputs a test tries: `quick` in `npm test` and CI, and `full` in
  * `npm run test:all`, which sets `TEST_ROUNDS=full`. Call it from the test file itself: the runner
  * finds the files with two sizes by their import of this module.
  */

@@ -1,7 +1,7 @@
 /**
  * Runs test files, each in its own process and one on each processor.
  *
- *     node test/support/runner.ts [--tier quick|all|added] [FILTER...]
+ *     node test/support/runner.ts [--tier quick|ci|all|added] [FILTER...]
  *
  * `tiers.ts` selects the files. The last line is `N passed, N failed, N skipped`. A file that fails
  * outside its tests counts as one failure. A test is skipped if the machine lacks a program that it
@@ -18,7 +18,7 @@ import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { testFiles } from './tiers.ts'
+import { TIERS, testFiles } from './tiers.ts'
 
 export interface Outcome {
   readonly passed: number
@@ -177,9 +177,9 @@ async function main(): Promise<void> {
     allowPositionals: true,
     options: { tier: { type: 'string', default: 'quick' } },
   })
-  const { tier } = values
-  if (tier !== 'quick' && tier !== 'all' && tier !== 'added') throw new Error(`--tier is quick, all or added`)
-  if (tier !== 'quick') process.env['TEST_ROUNDS'] = 'full'
+  const tier = TIERS.find((name) => name === values.tier)
+  if (tier === undefined) throw new Error(`--tier is one of ${TIERS.join(', ')}`)
+  if (tier === 'all' || tier === 'added') process.env['TEST_ROUNDS'] = 'full'
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.once(signal, () => {
       for (const group of groups) killGroup(group)

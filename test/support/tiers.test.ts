@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ALSO_QUICK, NOT_QUICK, type Tier, testFiles } from './tiers.ts'
+import { ALSO_CI, ALSO_QUICK, NOT_QUICK, type Tier, testFiles } from './tiers.ts'
 
 const test = suite('tiers')
 
@@ -15,9 +15,17 @@ test('quick and added together have all files', () => {
   assert.equal([...new Set([...filesOf('quick'), ...filesOf('added')])].sort(), filesOf('all').sort())
 })
 
+test('ci has all of quick, and leaves out only real processes and further seeds', () => {
+  const [quick, ci] = [filesOf('quick'), filesOf('ci')]
+  for (const file of filesOf('all').filter((file) => !ci.includes(file))) {
+    assert.not.ok(quick.includes(file), file)
+    assert.match(file, /^test\/(integration\/|namespaces\/|simulation\/chaos-[34]\.)/)
+  }
+})
+
 test('every file that is listed by name exists', () => {
   const all = filesOf('all')
-  for (const file of [...ALSO_QUICK, ...NOT_QUICK]) assert.ok(all.includes(file), file)
+  for (const file of [...ALSO_CI, ...ALSO_QUICK, ...NOT_QUICK]) assert.ok(all.includes(file), file)
 })
 
 test('a filter finds files of any tier', () => {

@@ -2,6 +2,7 @@
  * Which test files run in which tier.
  *
  * - `quick` (`npm test`): unit tests except `NOT_QUICK`, and `ALSO_QUICK`. It needs only Node.js.
+ * - `ci` (`.ci/run`): `quick`, every file outside `NOT_CI`, and `ALSO_CI`.
  * - `all` (`npm run test:all`): every file, with the full number of seeds (`rounds.ts`).
  * - `added`: what `all` adds to `quick`, for a run that has done `quick` already.
  *
@@ -9,7 +10,8 @@
  */
 import { globSync, readFileSync } from 'node:fs'
 
-export type Tier = 'quick' | 'all' | 'added'
+export const TIERS = ['quick', 'ci', 'all', 'added'] as const
+export type Tier = (typeof TIERS)[number]
 
 /** Files in these folders take seconds to minutes. They start first, in this order. */
 const SLOW = [
@@ -72,6 +74,29 @@ export const NOT_QUICK = [
   'test/support/runner.test.ts',
 ]
 
+/** What does not fit into the time of CI: real processes, and the seeds 39 to 200. */
+const NOT_CI = ['test/integration/', 'test/namespaces/', 'test/simulation/chaos-3.', 'test/simulation/chaos-4.']
+
+/** The files of `NOT_CI` that belong to `ci` all the same. They are short, and need no browser. */
+export const ALSO_CI = [
+  'test/integration/acl-differential.test.ts',
+  'test/integration/client-readme.test.ts',
+  'test/integration/cluster-script.test.ts',
+  'test/integration/collection-keys-differential.test.ts',
+  'test/integration/group-differential.test.ts',
+  'test/integration/hash-differential.test.ts',
+  'test/integration/hyperloglog-differential.test.ts',
+  'test/integration/list-differential.test.ts',
+  'test/integration/node-client.test.ts',
+  'test/integration/pubsub-differential.test.ts',
+  'test/integration/resp-differential.test.ts',
+  'test/integration/set-differential.test.ts',
+  'test/integration/sorted-set-differential.test.ts',
+  'test/integration/stock-clients.test.ts',
+  'test/integration/stream-differential.test.ts',
+  'test/namespaces/history.test.ts',
+]
+
 /**
  * Returns paths below `root`, the slowest first. If there are filters, the result has the files of
  * all tiers whose path contains one of them.
@@ -83,6 +108,7 @@ export function testFiles(root: string, tier: Tier, filters: readonly string[]):
   const hasRounds = (file: string): boolean => readFileSync(`${root}${file}`, 'utf8').includes('/support/rounds.ts')
   const isChosen = (file: string): boolean => {
     if (filters.length > 0) return filters.some((filter) => file.includes(filter))
+    if (tier === 'ci') return isQuick(file) || ALSO_CI.includes(file) || !NOT_CI.some((path) => file.startsWith(path))
     return tier === 'all' || (tier === 'quick' ? isQuick(file) : !isQuick(file) || hasRounds(file))
   }
   return globSync('test/**/*.test.ts', { cwd: root })
