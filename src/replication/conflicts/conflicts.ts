@@ -1,3 +1,16 @@
+/**
+ * Conflicts: resolves a split brain. After a partition or a pause, a deposed primary may have
+ * acknowledged writes that the winning history of the slot lacks.
+ *
+ * The values of these writes are lost, because the deposed primary's copy is replaced. But the
+ * deposed primary sends the written keys to the slot's new primary (the owner). The owner evicts
+ * these keys, because its own values for them may be older than a write that a client relies on.
+ * Keys that the eviction policy protects stay as they are.
+ *
+ * A partition into two equal halves is a special case, because neither side has a majority. If the
+ * owner has written nothing since the histories forked, its response says so, and the deposed
+ * primary takes the slot back.
+ */
 import * as proto from '../../generated/peer.ts'
 import { CallKind } from '../../generated/peer.ts'
 import { coalesced } from '../../lib/clock.ts'

@@ -1,3 +1,7 @@
+/**
+ * Messages about slots between members, and their conversion from and to those of `peer.proto`.
+ * Decoders throw a `MalformedError`.
+ */
 import * as proto from '../../generated/peer.ts'
 import { atMost, decode, encode } from '../../lib/protobuf.ts'
 import type { InvalidationRule } from '../../model/invalidation-rule.ts'

@@ -1,3 +1,24 @@
+/**
+ * Electorate: a primary holds the majority lease for a slot while a quorum of members (the voters)
+ * confirms that it owns the slot. This file decides which sets of confirmations are a quorum.
+ *
+ * A quorum is more than half of all voters, or all voters that may be running. The second rule lets
+ * a single member keep writing while the cluster is scaled up to three, or while the other member
+ * of a pair restarts.
+ *
+ * Any two quorums must have a member in common. These rules ensure that even while the set of
+ * voters changes, and members learn of the change at different times:
+ *
+ * - Each confirmation carries its sender's list of voters. A primary counts its quorum over the
+ *   union of these lists.
+ * - A new voter adds to the size of the electorate at once. Its confirmations count towards a
+ *   majority only after most earlier voters have it on their lists, and the leases that they
+ *   confirmed before that have ended.
+ * - A voter that is removed still adds to the size until the leases that it confirmed have ended.
+ * - A process that has just started counts as a new voter, because it does not know which slots its
+ *   predecessor has confirmed to which primary. Its vote is still safe in a quorum of all running
+ *   voters, because that quorum includes any such primary.
+ */
 import type * as proto from '../../generated/peer.ts'
 import type { ListedVoters } from '../core/context.ts'
 import { PROMISE_MS } from '../options.ts'

@@ -1,3 +1,21 @@
+/**
+ * Majority lease: with `partition=refuse`, a primary executes requests for a slot only while a
+ * quorum has confirmed that slot to it. It follows PaxosLease (Trencseni et al., 2012), by slot.
+ *
+ * 1. Every `RENEW_MS`, and when its slots change, a member asks all members to confirm its slots.
+ *
+ * 2. A member confirms the slots that the caller owns according to its slot table, and promises to
+ * confirm them to nobody else for `PROMISE_MS` (`promises.ts`).
+ *
+ * 3. A confirmation is valid for `LEASE_MS` from the time at which the request was sent, so it ends
+ * before the promise does. Two quorums have a member in common (`electorate.ts`). Two members
+ * therefore never hold one slot at once, whatever gossip, failovers and transfers decide.
+ *
+ * Requests for an unconfirmed slot wait. After a planned transfer, the wait lasts only one round
+ * trip, because the old primary has released the slot. If no quorum responds for a long time,
+ * requests stop waiting: writes are refused, and reads are served. With `partition=serve`, a member
+ * asks for no confirmations, but still responds to the requests of others.
+ */
 import * as proto from '../../generated/peer.ts'
 import { CallKind } from '../../generated/peer.ts'
 import { coalesced } from '../../lib/clock.ts'
