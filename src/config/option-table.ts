@@ -69,6 +69,7 @@ export interface Options {
   readonly unshardedDatabases: string
   readonly partition: 'serve' | 'refuse'
   readonly startWaitMs: number
+  readonly maxAbsenceMs: number
   readonly maxMemoryBytes: number
   readonly evictionPolicy: EvictionPolicy
   readonly dataDir: string | null
@@ -426,6 +427,15 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     higher: 'members that find each other late still start as one cache; a member that is alone serves later',
     lower:
       'a member that is alone serves earlier; members that find each other later start as separate caches, of which one wins for each slot',
+  },
+  maxAbsenceMs: {
+    type: { kind: 'integer', unit: 'ms', min: 0, max: 86_400_000 },
+    fallback: 600_000,
+    doc:
+      'How long an absent member is expected back. Until then, the copies that replace its copies use only free memory. After a stop of all members, ' +
+      'a cache (`partition=serve`) waits this long for the data directories that it needs. A store (`refuse`) waits without a limit.',
+    higher: 'a member that returns late costs no keys; a full cache has fewer copies for longer',
+    lower: 'missing copies are replaced earlier, by evictions; a cache starts earlier without the keys of a late member',
   },
   maxMemoryBytes: {
     type: { kind: 'size', min: MIB, max: 1024 * GIB },

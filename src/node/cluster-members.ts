@@ -26,6 +26,8 @@ export interface ClusterMembersOptions {
    * them within this time, it serves without them.
    */
   readonly startWaitMs: number
+  /** How long an absent member is expected back. See the option `maxAbsenceMs`. */
+  readonly maxAbsenceMs: number
   /**
    * Whether discovery uses Kubernetes, and so knows every member that should exist. An absent
    * member that discovery does not list is then assumed never to return.

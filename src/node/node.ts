@@ -278,6 +278,7 @@ export class Node {
         reach: this.#reach,
         mayStartFailover: () => this.#mayStartFailover(),
         startWaitMs: options.startWaitMs,
+        maxAbsenceMs: options.maxAbsenceMs,
         routesChanged: () => {
           this.#cache.routesChanged()
           this.#serviceLabel.reviewPrimary()

@@ -146,6 +146,7 @@ export class Server {
         unshardedDatabases: databaseBits(options.unshardedDatabases),
         partition: options.partition,
         startWaitMs: options.startWaitMs,
+        maxAbsenceMs: options.maxAbsenceMs,
         usesKubernetes: options.discovery === 'kubernetes',
       },
       {

@@ -75,6 +75,7 @@ test('all options have defaults', () => {
     unshardedDatabases: 'none',
     partition: 'serve',
     startWaitMs: 30_000,
+    maxAbsenceMs: 600_000,
     maxMemoryBytes: GIB,
     evictionPolicy: 'allkeys-lhd',
     maxKeyBytes: 1024,

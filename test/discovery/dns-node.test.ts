@@ -51,6 +51,7 @@ class Scene {
         forwardTimeoutMs: 5000,
         partition: 'serve',
         startWaitMs: 30_000,
+        maxAbsenceMs: 600_000,
         usesKubernetes: false,
       },
       {

@@ -80,6 +80,7 @@ export function contextOf(
     isFenced: () => false,
     mayStartFailover: () => true,
     startWaitMs: 30_000,
+    maxAbsenceMs: 600_000,
     reach: { reachesMost: true },
     routesChanged: () => {},
     routesChangedSoon: () => {},

@@ -143,6 +143,7 @@ export class Cluster {
         forwardTimeoutMs: 5000,
         partition: 'serve',
         startWaitMs: 30_000,
+        maxAbsenceMs: 600_000,
         usesKubernetes: true,
         ...this.#options.node,
         ...(maxMemoryBytes === undefined ? {} : { maxMemoryBytes }),

@@ -76,6 +76,8 @@ export interface ReplicationOptions {
    * a slot that has never had a primary.
    */
   readonly startWaitMs: number
+  /** How long an absent member is expected back, in ms. */
+  readonly maxAbsenceMs: number
   /** Whether this member can stream to most live members. */
   readonly reach: { readonly reachesMost: boolean }
   /**
