@@ -36,10 +36,12 @@ export const CallKind = {
   /** CONFIRM_SLOTS - ConfirmSlotsRequest -> ConfirmSlotsResponse. Asks for a vote for the caller's majority lease. */
   CONFIRM_SLOTS: 17,
   /**
-   * CONFLICTING_KEYS - ConflictingKeysRequest -> ConflictingKeysResponse. Reports the keys that the caller wrote as a
-   * deposed primary, so that the new primary can resolve the conflicts.
+   * CONFLICTING_KEYS - ConflictingKeysRequest -> Slots. Reports the keys that the caller wrote as a deposed primary.
+   * Returns the slots whose conflicts the receiver has resolved.
    */
   CONFLICTING_KEYS: 18,
+  /** RECORD_IN_SYNC - InSyncSets -> Slots. Returns the slots whose set the receiver has stored. */
+  RECORD_IN_SYNC: 19,
   /** OPERATION - Executes one operation (operation-messages.ts). */
   OPERATION: 20,
   /** TRANSACTION - Executes a transaction (operation-messages.ts). */
@@ -146,6 +148,7 @@ export namespace CallKind {
   export type TAG_RULES = typeof CallKind.TAG_RULES;
   export type CONFIRM_SLOTS = typeof CallKind.CONFIRM_SLOTS;
   export type CONFLICTING_KEYS = typeof CallKind.CONFLICTING_KEYS;
+  export type RECORD_IN_SYNC = typeof CallKind.RECORD_IN_SYNC;
   export type OPERATION = typeof CallKind.OPERATION;
   export type TRANSACTION = typeof CallKind.TRANSACTION;
   export type BATCH = typeof CallKind.BATCH;
@@ -287,14 +290,15 @@ export interface TagRules {
 /** Says which process is primary of a slot. src/placement/term.ts defines the order of terms. */
 export interface Term {
   /** When the primary took the slot. */
-  readonly stamp: Stamp | undefined;
+  readonly stamp:
+    | Stamp
+    | undefined;
+  /** Generation 0 makes the term a ballot: it ends the lower terms, and names no primary yet. */
   readonly primary:
     | Process
     | undefined;
   /** Whether a majority of the members backs the term. */
   readonly hasQuorum: boolean;
-  /** Whether an absent member may have had a better copy. */
-  readonly isProvisional: boolean;
   readonly history:
     | History
     | undefined;
@@ -315,8 +319,6 @@ export interface History {
   readonly fork:
     | Stamp
     | undefined;
-  /** The history includes the writes of earlier primaries up to this time. */
-  readonly baseStampMs: number;
   /** The rank that the history inherits from that copy. */
   readonly inheritedStampMs: number;
   readonly inheritedTermMs: number;
@@ -349,10 +351,14 @@ export interface SlotStatusRequest {
     | Slots
     | undefined;
   /**
-   * The slots that the caller is about to take over. The receiver stops acknowledging the writes of
-   * their old primary for a while.
+   * In a cache: the slots that the caller is about to take over. The receiver stops acknowledging
+   * the writes of their old primary for a while.
    */
-  readonly orphaned: Slots | undefined;
+  readonly orphaned:
+    | Slots
+    | undefined;
+  /** In a store: the ballots for these slots, which the receiver adopts before it responds. */
+  readonly ballots: readonly TermSlots[];
 }
 
 /** Also the record of a member's copies in its data directory. */
@@ -369,8 +375,32 @@ export interface SlotStatus {
   readonly copy?:
     | Copy
     | undefined;
-  /** The latest time at which the slots are known to have had a primary. */
-  readonly seenStampMs: number;
+  /** The last set that the member has stored. */
+  readonly inSync?:
+    | InSyncSet
+    | undefined;
+  /** How the process that stored the set has ended. Both are false while it runs. */
+  readonly hasCrashed: boolean;
+  readonly hasLeft: boolean;
+}
+
+/** The members whose copies of a slot have every confirmed write. */
+export interface InSyncSet {
+  /** When the primary of `term` proposed the set. All listed copies have reached this position. */
+  readonly stamp: Stamp | undefined;
+  readonly term: Term | undefined;
+  readonly members: readonly string[];
+  /** The number of voters at that time. */
+  readonly voters: number;
+}
+
+export interface InSyncSets {
+  readonly groups: readonly InSyncSets_Group[];
+}
+
+export interface InSyncSets_Group {
+  readonly set: InSyncSet | undefined;
+  readonly slots: Slots | undefined;
 }
 
 /** A copy of a slot, which reflects the writes of the primary of `term` up to `position`. */
@@ -431,20 +461,9 @@ export interface ConflictingKeysRequest {
 
 export interface ConflictingKeysRequest_Part {
   readonly slot: number;
-  /** When the two primaries diverged. Set only if the caller wants to take the slot back. */
-  readonly forkStampMs: number;
   readonly keys: readonly Buffer[];
   /** Whether all keys of the slot conflict. */
   readonly isAll: boolean;
-}
-
-export interface ConflictingKeysResponse {
-  /** The slots whose conflicts the receiver has resolved. */
-  readonly applied:
-    | Slots
-    | undefined;
-  /** The slots that the caller may take back, because the receiver has not written to them. */
-  readonly idle: Slots | undefined;
 }
 
 export interface ScanRequest {
@@ -1673,14 +1692,7 @@ export const TagRules: MessageFns<TagRules> = {
 };
 
 function createBaseTerm(): Term {
-  return {
-    stamp: undefined,
-    primary: undefined,
-    hasQuorum: false,
-    isProvisional: false,
-    history: undefined,
-    from: undefined,
-  };
+  return { stamp: undefined, primary: undefined, hasQuorum: false, history: undefined, from: undefined };
 }
 
 export const Term: MessageFns<Term> = {
@@ -1693,9 +1705,6 @@ export const Term: MessageFns<Term> = {
     }
     if (message.hasQuorum !== false) {
       writer.uint32(24).bool(message.hasQuorum);
-    }
-    if (message.isProvisional !== false) {
-      writer.uint32(32).bool(message.isProvisional);
     }
     if (message.history !== undefined) {
       History.encode(message.history, writer.uint32(42).fork()).join();
@@ -1743,14 +1752,6 @@ export const Term: MessageFns<Term> = {
             message.hasQuorum = reader.bool();
             continue;
           }
-          case 4: {
-            if (tag !== 32) {
-              break;
-            }
-
-            message.isProvisional = reader.bool();
-            continue;
-          }
           case 5: {
             if (tag !== 42) {
               break;
@@ -1781,15 +1782,7 @@ export const Term: MessageFns<Term> = {
 };
 
 function createBaseHistory(): History {
-  return {
-    stamp: undefined,
-    founder: "",
-    source: undefined,
-    fork: undefined,
-    baseStampMs: 0,
-    inheritedStampMs: 0,
-    inheritedTermMs: 0,
-  };
+  return { stamp: undefined, founder: "", source: undefined, fork: undefined, inheritedStampMs: 0, inheritedTermMs: 0 };
 }
 
 export const History: MessageFns<History> = {
@@ -1805,9 +1798,6 @@ export const History: MessageFns<History> = {
     }
     if (message.fork !== undefined) {
       Stamp.encode(message.fork, writer.uint32(34).fork()).join();
-    }
-    if (message.baseStampMs !== 0) {
-      writer.uint32(40).uint64(message.baseStampMs);
     }
     if (message.inheritedStampMs !== 0) {
       writer.uint32(48).uint64(message.inheritedStampMs);
@@ -1861,14 +1851,6 @@ export const History: MessageFns<History> = {
             }
 
             message.fork = Stamp.decode(reader, reader.uint32());
-            continue;
-          }
-          case 5: {
-            if (tag !== 40) {
-              break;
-            }
-
-            message.baseStampMs = longToNumber(reader.uint64());
             continue;
           }
           case 6: {
@@ -2094,7 +2076,7 @@ export const RoutingTable: MessageFns<RoutingTable> = {
 };
 
 function createBaseSlotStatusRequest(): SlotStatusRequest {
-  return { slots: undefined, orphaned: undefined };
+  return { slots: undefined, orphaned: undefined, ballots: [] };
 }
 
 export const SlotStatusRequest: MessageFns<SlotStatusRequest> = {
@@ -2104,6 +2086,9 @@ export const SlotStatusRequest: MessageFns<SlotStatusRequest> = {
     }
     if (message.orphaned !== undefined) {
       Slots.encode(message.orphaned, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.ballots) {
+      TermSlots.encode(v!, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -2135,6 +2120,14 @@ export const SlotStatusRequest: MessageFns<SlotStatusRequest> = {
             }
 
             message.orphaned = Slots.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.ballots.push(TermSlots.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -2197,7 +2190,7 @@ export const SlotStatuses: MessageFns<SlotStatuses> = {
 };
 
 function createBaseSlotStatus(): SlotStatus {
-  return { slots: undefined, term: undefined, copy: undefined, seenStampMs: 0 };
+  return { slots: undefined, term: undefined, copy: undefined, inSync: undefined, hasCrashed: false, hasLeft: false };
 }
 
 export const SlotStatus: MessageFns<SlotStatus> = {
@@ -2211,8 +2204,14 @@ export const SlotStatus: MessageFns<SlotStatus> = {
     if (message.copy !== undefined) {
       Copy.encode(message.copy, writer.uint32(26).fork()).join();
     }
-    if (message.seenStampMs !== 0) {
-      writer.uint32(32).uint64(message.seenStampMs);
+    if (message.inSync !== undefined) {
+      InSyncSet.encode(message.inSync, writer.uint32(42).fork()).join();
+    }
+    if (message.hasCrashed !== false) {
+      writer.uint32(48).bool(message.hasCrashed);
+    }
+    if (message.hasLeft !== false) {
+      writer.uint32(56).bool(message.hasLeft);
     }
     return writer;
   },
@@ -2254,12 +2253,210 @@ export const SlotStatus: MessageFns<SlotStatus> = {
             message.copy = Copy.decode(reader, reader.uint32());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.inSync = InSyncSet.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.hasCrashed = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.hasLeft = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseInSyncSet(): InSyncSet {
+  return { stamp: undefined, term: undefined, members: [], voters: 0 };
+}
+
+export const InSyncSet: MessageFns<InSyncSet> = {
+  encode(message: InSyncSet, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stamp !== undefined) {
+      Stamp.encode(message.stamp, writer.uint32(10).fork()).join();
+    }
+    if (message.term !== undefined) {
+      Term.encode(message.term, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.members) {
+      writer.uint32(26).string(v!);
+    }
+    if (message.voters !== 0) {
+      writer.uint32(32).uint32(message.voters);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): InSyncSet {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseInSyncSet() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stamp = Stamp.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.term = Term.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.members.push(reader.string());
+            continue;
+          }
           case 4: {
             if (tag !== 32) {
               break;
             }
 
-            message.seenStampMs = longToNumber(reader.uint64());
+            message.voters = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseInSyncSets(): InSyncSets {
+  return { groups: [] };
+}
+
+export const InSyncSets: MessageFns<InSyncSets> = {
+  encode(message: InSyncSets, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.groups) {
+      InSyncSets_Group.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): InSyncSets {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseInSyncSets() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.groups.push(InSyncSets_Group.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseInSyncSets_Group(): InSyncSets_Group {
+  return { set: undefined, slots: undefined };
+}
+
+export const InSyncSets_Group: MessageFns<InSyncSets_Group> = {
+  encode(message: InSyncSets_Group, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.set !== undefined) {
+      InSyncSet.encode(message.set, writer.uint32(10).fork()).join();
+    }
+    if (message.slots !== undefined) {
+      Slots.encode(message.slots, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): InSyncSets_Group {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseInSyncSets_Group() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.set = InSyncSet.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.slots = Slots.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -2754,16 +2951,13 @@ export const ConflictingKeysRequest: MessageFns<ConflictingKeysRequest> = {
 };
 
 function createBaseConflictingKeysRequest_Part(): ConflictingKeysRequest_Part {
-  return { slot: 0, forkStampMs: 0, keys: [], isAll: false };
+  return { slot: 0, keys: [], isAll: false };
 }
 
 export const ConflictingKeysRequest_Part: MessageFns<ConflictingKeysRequest_Part> = {
   encode(message: ConflictingKeysRequest_Part, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.slot !== 0) {
       writer.uint32(8).uint32(message.slot);
-    }
-    if (message.forkStampMs !== 0) {
-      writer.uint32(16).uint64(message.forkStampMs);
     }
     for (const v of message.keys) {
       writer.uint32(26).bytes(v!);
@@ -2795,14 +2989,6 @@ export const ConflictingKeysRequest_Part: MessageFns<ConflictingKeysRequest_Part
             message.slot = reader.uint32();
             continue;
           }
-          case 2: {
-            if (tag !== 16) {
-              break;
-            }
-
-            message.forkStampMs = longToNumber(reader.uint64());
-            continue;
-          }
           case 3: {
             if (tag !== 26) {
               break;
@@ -2817,63 +3003,6 @@ export const ConflictingKeysRequest_Part: MessageFns<ConflictingKeysRequest_Part
             }
 
             message.isAll = reader.bool();
-            continue;
-          }
-        }
-        if ((tag & 7) === 4 || tag === 0) {
-          break;
-        }
-        reader.skip(tag & 7);
-      }
-      return message;
-    } finally {
-      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
-    }
-  },
-};
-
-function createBaseConflictingKeysResponse(): ConflictingKeysResponse {
-  return { applied: undefined, idle: undefined };
-}
-
-export const ConflictingKeysResponse: MessageFns<ConflictingKeysResponse> = {
-  encode(message: ConflictingKeysResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.applied !== undefined) {
-      Slots.encode(message.applied, writer.uint32(10).fork()).join();
-    }
-    if (message.idle !== undefined) {
-      Slots.encode(message.idle, writer.uint32(18).fork()).join();
-    }
-    return writer;
-  },
-
-  decode(input: BinaryReader | Uint8Array, length?: number): ConflictingKeysResponse {
-    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
-    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
-    if (previousRecursionDepth >= 100) {
-      throw new globalThis.Error("protobuf decode recursion limit exceeded");
-    }
-    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
-    try {
-      const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseConflictingKeysResponse() as any;
-      while (reader.pos < end) {
-        const tag = reader.uint32();
-        switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 10) {
-              break;
-            }
-
-            message.applied = Slots.decode(reader, reader.uint32());
-            continue;
-          }
-          case 2: {
-            if (tag !== 18) {
-              break;
-            }
-
-            message.idle = Slots.decode(reader, reader.uint32());
             continue;
           }
         }

@@ -11,7 +11,7 @@ import type { Candidate, DiscoverySnapshot } from '../discovery/index.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Destination, Member, Swim } from '../membership/index.ts'
 import { isLive } from '../model/member-state.ts'
-import { ClusterView, type Presence, RingMembers } from '../placement/index.ts'
+import { ClusterView, NO_GENERATION, type Presence, RingMembers } from '../placement/index.ts'
 import type { ListedVoters, Members } from '../replication/index.ts'
 import type { FeatureLevel } from './feature-level.ts'
 import { MAX_UNKNOWN_PROCESSES, NOT_RUNNING_MS, UNKNOWN_PROCESS_MS } from './options.ts'
@@ -40,8 +40,6 @@ export interface ClusterMembersOptions {
 export class ClusterMembers implements Members {
   /** The cluster view that the last `refreshView` has created. */
   view: ClusterView = new ClusterView({ ringNames: [], present: [], confirmedGone: [], replicas: 0 })
-  /** Whether the store had entries from disk at the start. */
-  isRestored = false
   readonly #options: ClusterMembersOptions
   readonly #clock: Clock
   readonly #membership: Swim
@@ -165,7 +163,12 @@ export class ClusterMembers implements Members {
     return state === 'left' || this.#deletedUids.has(meta.uid)
   }
 
+  isScaledDown(name: string): boolean {
+    return this.#ring.isUnwanted(name)
+  }
+
   isGone(name: string, generation: number): boolean {
+    if (generation === NO_GENERATION) return true
     const self = this.#membership.self()
     if (name === self.name) return generation !== self.generation
     const member = this.#membership.member(name)
@@ -238,11 +241,7 @@ export class ClusterMembers implements Members {
   #mayRun(others: readonly string[]): string[] {
     const { candidates, wanted } = this.#snapshot
     const notRunning = new Set(candidates.filter((candidate) => candidate.isStopped).map(({ name }) => name))
-    // Pods that have not started yet are normally not waited for. But if this member has restored
-    // its data from disk, it waits for them too, because their disks may have entries that its own
-    // disk lacks.
-    if (this.isRestored) notRunning.clear()
-    else if (this.#options.usesKubernetes)
+    if (this.#options.usesKubernetes)
       for (const name of wanted) if (!candidates.some((candidate) => candidate.name === name)) notRunning.add(name)
     return [...new Set([...wanted, ...others])].filter((name) => {
       if (notRunning.has(name) || name === this.#options.name) return false

@@ -376,6 +376,11 @@ export class Node {
     return this.#paths.stalled
   }
 
+  /** The absent members for whose data some slots wait. */
+  get awaitedMembers(): readonly string[] {
+    return this.#replication.awaitedMembers
+  }
+
   #notReadyReason(): string {
     if (this.#paths.isWithdrawn) return 'withdrawn from the cluster'
     if (this.#featureLevel.isUnsupported) return 'the cluster uses a feature level of a later release'
@@ -383,6 +388,7 @@ export class Node {
     if (disagreement !== null) return DISAGREEMENTS[disagreement]
     if (this.#reach.isApart) return 'waiting for a stream to another member'
     if (!this.#clockSync.settled) return 'waiting for the clock of another member'
+    if (this.awaitedMembers.length > 0) return `waiting for the data of ${this.awaitedMembers.join(', ')}`
     const { unownedSlots, inSyncSlots } = this.#replication.stats()
     return `copying data: ${inSyncSlots} slots in sync, ${unownedSlots} without a primary`
   }
@@ -540,7 +546,6 @@ export class Node {
    * Must be called before `start`.
    */
   restored(): void {
-    this.#members.isRestored = this.#store.highestStamp.ms > 0
     this.#hybrid.observe(this.#store.highestStamp)
     this.#hybrid.observe(this.#store.rules.highest)
     this.#replication.restored()

@@ -3,7 +3,11 @@
  */
 export { type Absence, RingMembers } from './ring-members.ts'
 export {
+  ballotOf,
   compareAges,
+  compareHistories,
+  isBallot,
+  NO_GENERATION,
   compareRanks,
   compareTerms,
   decodeTerm,

@@ -38,18 +38,9 @@ export interface History extends Stamp {
    */
   readonly fork: Stamp
   /**
-   * This history includes the writes of earlier primaries up to this time, in ms of the hybrid
-   * logical clock. Normally it is the time of `fork`. If the history began while a better copy may
-   * have been absent (a provisional term), it is the position of the last complete copy. Another
-   * copy replaces this history if that copy has a higher-ranked term and writes from well after
-   * this time.
-   */
-  readonly baseStampMs: number
-  /**
    * The rank that this history inherits from the copy that it began with, as computed by
    * `quorumStampMsOf` for that copy's term. Terms taken without a quorum are ranked by this value.
-   * 0 if the slot started empty. If a deposed primary takes a slot back, both inherited values come
-   * from the term that deposed it.
+   * 0 if the slot started empty.
    */
   readonly inheritedStampMs: number
   /**
@@ -71,13 +62,6 @@ export interface Term extends Stamp {
    * later when the primary raises its rank (`stability.ts`). A planned transfer inherits it.
    */
   readonly hasQuorum: boolean
-  /**
-   * A term is provisional if it was taken while an absent member may have had a better copy of the
-   * slot, and the eviction policy does not allow entries to be lost. A provisional term loses
-   * against every term that is not provisional, so that the better copy can still win if its member
-   * returns.
-   */
-  readonly isProvisional: boolean
   readonly history: History
   /**
    * The former primary, which handed the slot over with all its entries in a planned transfer. If a
@@ -85,6 +69,22 @@ export interface Term extends Stamp {
    * the target of that transfer. Absent if the term began with a failover.
    */
   readonly from?: Process
+}
+
+/** The generation of a ballot. No process has it. */
+export const NO_GENERATION = 0
+
+/**
+ * Returns the ballot for a term, as in the first phase of Paxos. A ballot ranks directly below its
+ * term and names no process. So a member that adopts it follows no lower term any more, and the
+ * slot has no primary. Only stores use ballots.
+ */
+export function ballotOf(term: Term): Term {
+  return { ...term, generation: NO_GENERATION }
+}
+
+export function isBallot({ generation }: Term): boolean {
+  return generation === NO_GENERATION
 }
 
 /** Positive if the term `a` wins over `b`. `null` loses against any term. */
@@ -100,14 +100,12 @@ export function compareTerms(a: Term | null, b: Term | null): number {
 }
 
 /**
- * Compares the ranks of two terms, and returns a positive number if `a` ranks higher. A provisional
- * term ranks below all others. Apart from that, a quorum term ranks by the start of its history,
+ * Compares the ranks of two terms, and returns a positive number if `a` ranks higher. A quorum term ranks by the start of its history,
  * and then by its own timestamp. A minority term ranks directly below the last quorum term that its
  * data comes from, and thus above all quorum terms before that one.
  */
 export function compareRanks(a: Term, b: Term): number {
   return (
-    Number(b.isProvisional) - Number(a.isProvisional) ||
     quorumStampMsOf(a) - quorumStampMsOf(b) ||
     quorumTermMsOf(a) - quorumTermMsOf(b) ||
     Number(a.hasQuorum) - Number(b.hasQuorum)
@@ -149,8 +147,12 @@ function quorumTermMsOf({ hasQuorum, history, ms }: Term): number {
  * failover on the majority side.
  */
 export function compareAges(a: Term, b: Term): number {
-  const [one, other] = [a.history.founder, b.history.founder]
-  return compareStamps(a.history, b.history) || (one < other ? -1 : one > other ? 1 : compareStamps(a, b))
+  return compareHistories(a, b) || compareStamps(a, b)
+}
+
+/** Returns a positive number if the history of `a` began later than that of `b`. */
+export function compareHistories({ history: a }: Term, { history: b }: Term): number {
+  return compareStamps(a, b) || (a.founder < b.founder ? -1 : a.founder > b.founder ? 1 : 0)
 }
 
 export function sameHistory({ history: a }: Term, { history: b }: Term): boolean {
@@ -191,13 +193,13 @@ export function decodeTerm(reader: ByteReader): Term {
 
 export function termToProto(term: Term): proto.Term {
   remember(term)
-  const { hasQuorum, isProvisional, history, from } = term
-  return { stamp: term, primary: term, hasQuorum, isProvisional, history: historyToProto(history), from }
+  const { hasQuorum, history, from } = term
+  return { stamp: term, primary: term, hasQuorum, history: historyToProto(history), from }
 }
 
 function historyToProto(history: History): proto.History {
-  const { founder, fork, baseStampMs, inheritedStampMs, inheritedTermMs, source } = history
-  return { stamp: history, founder, fork, baseStampMs, inheritedStampMs, inheritedTermMs, source: source ?? undefined }
+  const { founder, fork, inheritedStampMs, inheritedTermMs, source } = history
+  return { stamp: history, founder, fork, inheritedStampMs, inheritedTermMs, source: source ?? undefined }
 }
 
 function historyFromProto(history: proto.History): History {
@@ -207,7 +209,6 @@ function historyFromProto(history: proto.History): History {
     counter,
     founder: shortText(history.founder),
     fork: stampFromProto(history.fork),
-    baseStampMs: history.baseStampMs,
     inheritedStampMs: history.inheritedStampMs,
     inheritedTermMs: history.inheritedTermMs,
     source: history.source === undefined ? null : processFromProto(history.source),
@@ -217,12 +218,12 @@ function historyFromProto(history: proto.History): History {
 /** Throws a `MalformedError` if the term is missing or invalid. */
 export function termFromProto(field: proto.Term | undefined): Term {
   const message = required(field, 'a term')
-  const { hasQuorum, isProvisional } = message
+  const { hasQuorum } = message
   const { ms, counter } = stampFromProto(message.stamp)
   const { name, generation } = processFromProto(message.primary)
   const history = historyFromProto(required(message.history, 'a history'))
   const from = message.from && processFromProto(message.from)
-  const own = { ms, counter, generation, hasQuorum, isProvisional, name, history }
+  const own = { ms, counter, generation, hasQuorum, name, history }
   const term: Term = from === undefined ? own : { ...own, from }
   // Two members that transfer slots to the same member in the same millisecond can create different
   // terms that compare as equal. So a cached term is reused only if it also has the same former

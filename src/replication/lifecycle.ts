@@ -49,7 +49,7 @@ export class Lifecycle {
     const waits = this.#parts.failover.failedOverTotal === 0 || this.#parts.pressure.refusedTotal === 0
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (table.holds(slot)) continue
-      if (table.term(slot) === null) return false
+      if (table.unowned.has(slot)) return false
       if (waits && view.isAssigned(slot, self) && !table.isInSync(slot)) return false
     }
     return true

@@ -41,6 +41,7 @@ import { StepDown } from './ownership/step-down.ts'
 import { OwnershipTransfer } from './ownership/transfer.ts'
 import { PrimaryWrites } from './primary-writes.ts'
 import { AckWaiters } from './replicas/ack-waiters.ts'
+import { InSyncSets } from './replicas/in-sync-sets.ts'
 import { Replicas } from './replicas/replicas.ts'
 import { ReplicationInfo } from './replication-info.ts'
 import { Scheduler } from './scheduler.ts'
@@ -62,6 +63,7 @@ export class Replication {
   readonly #changes: ChangeStream
   readonly #streams: SlotStreams
   readonly #replicas: Replicas
+  readonly #sets: InSyncSets
   readonly #evictions: Evictions
   readonly #pressure: MemoryPressure
   readonly #ackWaiters: AckWaiters
@@ -98,32 +100,35 @@ export class Replication {
   constructor(options: ReplicationOptions, wake: () => void) {
     this.#wake = wake
     this.#announceRoutesSoon = coalesced(options.clock, 'soon', () => this.#announceRoutes())
-    this.#table = new SlotTable({
-      nowMs: () => options.clock.now(),
-      isGone: (name, generation) => options.members.isGone(name, generation),
-      routesChanged: () => {
-        this.#ownersChanged = true
-        // The slot table has adopted a new term, so the slot may need a failover. The term may name
-        // a process that has already ended, including an earlier process of this member.
-        this.#failover.markDirty()
-        this.#routesSoon()
+    this.#table = new SlotTable(
+      {
+        nowMs: () => options.clock.now(),
+        isGone: (name, generation) => options.members.isGone(name, generation),
+        routesChanged: () => {
+          this.#ownersChanged = true
+          // The slot table has adopted a new term, so the slot may need a failover. The term may name
+          // a process that has already ended, including an earlier process of this member.
+          this.#failover.markDirty()
+          this.#routesSoon()
+        },
+        publicationChanged: (primaries) => {
+          this.#scheduler.noteChange()
+          this.#routingTables.changed(primaries)
+          // The majority lease is renewed only after the new routing table is broadcast. The order
+          // matters because the other members confirm this member's lease for a slot only if they
+          // already know that this member is the slot's primary.
+          if (primaries) this.#lease.primariesChanged()
+          this.#localReplicas.statusChanged()
+        },
+        onDeposed: (slot, before, by) => this.#stepDown.onDeposed(slot, before, by),
+        onHistoryChanged: (slot, before, by) => {
+          this.#conflicts.onHistoryChanged(slot, before, by)
+          if (this.#table.isPrimary(slot)) this.#streams.end(slot, options.hybrid.current())
+          else this.#streams.end(slot)
+        },
       },
-      publicationChanged: (primaries) => {
-        this.#scheduler.noteChange()
-        this.#routingTables.changed(primaries)
-        // The majority lease is renewed only after the new routing table is broadcast. The order
-        // matters because the other members confirm this member's lease for a slot only if they
-        // already know that this member is the slot's primary.
-        if (primaries) this.#lease.primariesChanged()
-        this.#localReplicas.statusChanged()
-      },
-      onDeposed: (slot, before, by) => this.#stepDown.onDeposed(slot, before, by),
-      onHistoryChanged: (slot, before, by) => {
-        this.#conflicts.onHistoryChanged(slot, before, by)
-        if (this.#table.isPrimary(slot)) this.#streams.end(slot, options.hybrid.current())
-        else this.#streams.end(slot)
-      },
-    })
+      options.partition,
+    )
     this.#changes = new ChangeStream({
       ...options,
       table: this.#table,
@@ -131,7 +136,6 @@ export class Replication {
       acknowledge: () => this.#localReplicas.acknowledge(),
     })
     this.#inbox = new StreamInbox(options.clock)
-    const { members, store } = options
     const context = {
       ...options,
       discards: new Discards(options),
@@ -143,8 +147,6 @@ export class Replication {
       // would need a second failover.
       mayStartFailover: () => !this.#fence.hasLeft && options.mayStartFailover(),
       isFenced: () => this.#fence.isFenced,
-      mayCopiesReturn: () =>
-        members.unreachable().length + members.unknown().length > 0 || (store.log !== null && members.isAnyAbsent()),
       routesChangedSoon: () => this.#routesSoon(),
     }
     this.#context = context
@@ -155,16 +157,15 @@ export class Replication {
     this.#evictions = new Evictions(context)
     this.#pressure = new MemoryPressure(context, streams, this.#evictions)
     const replicas = new Replicas(context, this.#evictions)
-    const transfer = new OwnershipTransfer(context, replicas, streams)
-    const conflicts = new Conflicts(context, {
-      evict: (entry, slot) => this.#primaryWrites.evictConflict(entry, slot),
-      takeBack: (slots) => this.#failover.takeBack(slots),
-    })
+    this.#lease = new MajorityLease(context)
+    const sets = new InSyncSets(context, replicas, this.#lease)
+    const transfer = new OwnershipTransfer(context, replicas, streams, sets)
+    const conflicts = new Conflicts(context, { evict: (entry, slot) => this.#primaryWrites.evictConflict(entry, slot) })
     const routingTables = new RoutingTableBroadcast(context, transfer, conflicts)
-    const isClaimed = (slot: number): boolean => conflicts.isClaimed(slot) || this.#failover.hasBetterCopy(slot)
+    const isClaimed = (slot: number): boolean => this.#failover.hasBetterCopy(slot)
     const pressure = this.#pressure
-    const ackWaiters = new AckWaiters(options.clock, replicas, this.#table)
-    const unassigned = new UnassignedCopies(context, { streams, replicas, ackWaiters, isClaimed })
+    const ackWaiters = new AckWaiters(options.clock, replicas, this.#table, sets)
+    const unassigned = new UnassignedCopies(context, { streams, replicas, sets, ackWaiters, isClaimed })
     this.#localReplicas = new LocalReplicas(context, {
       replicas,
       streams,
@@ -180,8 +181,8 @@ export class Replication {
     this.#transfer = transfer
     this.#routingTables = routingTables
     this.#conflicts = conflicts
-    this.#volume = new Volume(context, streams)
-    this.#lease = new MajorityLease(context)
+    this.#sets = sets
+    this.#volume = new Volume(context, streams, sets)
     const [volume, lostSlots, lease] = [this.#volume, this.#lostSlots, this.#lease]
     const failover = new Failover(context, { replicas, streams, volume, lostSlots, lease })
     const fence = new Fence(context, replicas, failover)
@@ -207,6 +208,7 @@ export class Replication {
         localReplicas: this.#localReplicas,
         pressure,
         replicas,
+        sets,
         stability,
         tagRules: this.#tagRules,
         transfer,
@@ -330,6 +332,11 @@ export class Replication {
    */
   refreshCopy(slot: number): void {
     this.#localReplicas.refresh(slot)
+  }
+
+  /** The absent members for whose data some slots wait. */
+  get awaitedMembers(): readonly string[] {
+    return this.#failover.awaited
   }
 
   get hasJoined(): boolean {
@@ -614,6 +621,7 @@ export class Replication {
     this.#closed = true
     this.#failover.cancelAll()
     this.#lease.close()
+    this.#sets.close()
     this.#replicas.close()
     this.#evictions.close()
     this.#pressure.close()

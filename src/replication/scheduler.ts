@@ -28,6 +28,7 @@ import type { Fence } from './ownership/fence.ts'
 import type { MajorityLease } from './ownership/majority-lease.ts'
 import type { Stability } from './ownership/stability.ts'
 import type { OwnershipTransfer } from './ownership/transfer.ts'
+import type { InSyncSets } from './replicas/in-sync-sets.ts'
 import type { Replicas } from './replicas/replicas.ts'
 import type { TagRuleSync } from './tag-rule-sync.ts'
 import type { UnassignedCopies } from './unassigned-copies.ts'
@@ -41,6 +42,7 @@ export interface ScheduledParts {
   readonly localReplicas: LocalReplicas
   readonly pressure: MemoryPressure
   readonly replicas: Replicas
+  readonly sets: InSyncSets
   readonly stability: Stability
   readonly tagRules: TagRuleSync
   readonly transfer: OwnershipTransfer
@@ -77,7 +79,7 @@ export class Scheduler {
   tick(): number {
     const { changes, clock, partition } = this.#context
     const { conflicts, failover, fence, lease, lifecycle, pressure, replicas } = this.#parts
-    const { stability, tagRules, transfer, volume } = this.#parts
+    const { sets, stability, tagRules, transfer, volume } = this.#parts
     const nowMs = clock.now()
     const lastMs = this.#tickedMs
     // Timers may fire a little early. A margin is added to the time, so that work that is due at
@@ -98,6 +100,8 @@ export class Scheduler {
     if (isDue(REVIEW_MS, 2 * QUIET_TICK_MS)) volume.review(nowMs)
     failover.tick(nowMs)
     replicas.tick(nowMs)
+    if (reviewsSlots) sets.review()
+    volume.recordChanges()
     pressure.tick(hasChanged)
     tagRules.tick(nowMs)
     changes.tick(nowMs)

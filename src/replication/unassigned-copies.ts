@@ -13,6 +13,7 @@ import { decodeSlotSet, encodeSlotSet } from './core/messages.ts'
 import { Role } from './core/slot-table.ts'
 import { CALL_TIMEOUT_MS, IN_SYNC_BEFORE_DELETE_MS } from './options.ts'
 import type { AckWaiters } from './replicas/ack-waiters.ts'
+import type { InSyncSets } from './replicas/in-sync-sets.ts'
 import type { Replicas } from './replicas/replicas.ts'
 import { IN_SYNC_SPAN_MS } from './stream/sender.ts'
 import type { SlotStreams } from './stream/slot-streams.ts'
@@ -20,6 +21,7 @@ import type { SlotStreams } from './stream/slot-streams.ts'
 export interface UnassignedCopyParts {
   readonly streams: SlotStreams
   readonly replicas: Pick<Replicas, 'isFullyReplicated'>
+  readonly sets: Pick<InSyncSets, 'lists'>
   readonly ackWaiters: Pick<AckWaiters, 'spans'>
   /**
    * Whether this member may use its copy to take the slot over, and must therefore keep the copy.
@@ -42,8 +44,8 @@ export class UnassignedCopies {
     this.#context = context
     this.#parts = parts
     this.reviewSoon = coalesced(context.clock, 'soon', () => this.review())
-    context.calls.handle(CallKind.MAY_DELETE_COPY, (_from, body, respond) =>
-      this.#chooseDeletable(decodeSlotSet(body), (slots) => respond?.(encodeSlotSet(slots))),
+    context.calls.handle(CallKind.MAY_DELETE_COPY, (from, body, respond) =>
+      this.#chooseDeletable(from.name, decodeSlotSet(body), (slots) => respond?.(encodeSlotSet(slots))),
     )
   }
 
@@ -75,12 +77,13 @@ export class UnassignedCopies {
   /**
    * Runs on the primary, when a former replica asks whether it may delete its copies of `slots`.
    * Passes the permitted slots to `done`. A copy may be deleted if the slot's assigned replicas are
-   * in sync and have acknowledged all writes.
+   * in sync and have acknowledged all writes, and the in-sync set no longer lists the copy.
    */
-  #chooseDeletable(slots: SlotSet, done: (deletable: SlotSet) => void): void {
+  #chooseDeletable(name: string, slots: SlotSet, done: (deletable: SlotSet) => void): void {
     const nowMs = this.#context.clock.now()
     const deletable = new SlotSet()
     for (const slot of slots) {
+      if (this.#parts.sets.lists(slot, name)) continue
       if (this.#context.table.isPrimary(slot) && this.#parts.replicas.isFullyReplicated(slot, nowMs))
         deletable.add(slot)
     }

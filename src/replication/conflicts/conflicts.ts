@@ -18,12 +18,12 @@ import { atMost, decode, encode } from '../../lib/protobuf.ts'
 import { Entry } from '../../model/entry.ts'
 import { MAX_KEY_BYTES } from '../../model/entry-codec.ts'
 import type { InvalidationRule } from '../../model/invalidation-rule.ts'
-import { slotsFromProto, slotsToProto } from '../../model/proto-values.ts'
+import { decodeSlotSet, encodeSlotSet } from '../core/messages.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { DATABASES, databaseOf, leaseKey } from '../../model/stored-key.ts'
 import { compareStamps, laterStamp, type Stamp } from '../../model/version.ts'
-import { sameHistory, sameTerm, type Term } from '../../placement/index.ts'
+import { isBallot, sameHistory, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import { sameProcess } from '../core/peers.ts'
 import {
@@ -39,21 +39,6 @@ import { WriteLog, type WrittenKeys } from './write-log.ts'
 export interface ConflictParts {
   /** Evicts an entry from every copy of its slot. This member must be the slot's primary. */
   readonly evict: (entry: Entry, slot: number) => void
-  /**
-   * Makes this deposed member primary of the slots again, using the copies of them that it still
-   * has.
-   */
-  readonly takeBack: (slots: SlotSet) => void
-}
-
-/**
- * A deposed primary's claim to take a slot back after a partition. The claim succeeds if the slot's
- * new primary, which holds `term`, has not written to the slot since the two sides diverged at
- * `forkStampMs`.
- */
-interface Claim {
-  readonly term: Term
-  readonly forkStampMs: number
 }
 
 /**
@@ -62,11 +47,6 @@ interface Claim {
  */
 interface Part {
   readonly slot: number
-  /**
-   * The timestamp in ms at which the deposed primary's data and the new primary's data diverged. It
-   * is set only if the deposed primary wants to take the slot back, and is 0 otherwise.
-   */
-  readonly forkStampMs: number
   readonly keys: readonly Buffer[] | 'all'
 }
 
@@ -96,12 +76,6 @@ export class Conflicts {
    * has to report to the new primary.
    */
   readonly #unsent = new Map<number, WrittenKeys>()
-  readonly #claims = new Map<number, Claim>()
-  /**
-   * Whether this member saw only about half of the members during the last network partition, so
-   * that it had no majority but was not in a clear minority either.
-   */
-  #wasHalf = false
   #isSending = false
   #calls = 0
   readonly #found = new Entry()
@@ -125,21 +99,11 @@ export class Conflicts {
   }
 
   /**
-   * Whether this member was deposed as the slot's primary but may still take the slot back. If so,
-   * it must keep its copy of the slot.
-   */
-  isClaimed(slot: number): boolean {
-    return this.#claims.size > 0 && sameTerm(this.#claims.get(slot)?.term ?? null, this.#context.table.term(slot))
-  }
-
-  /**
    * Trims the log of recently written keys, and sends unreported conflicting keys to the new
    * primaries of their slots. `isCalm` must be true if all members have been in contact for
    * `CALM_MS`, and the log is trimmed only then.
    */
   tick(isCalm: boolean): void {
-    const quorum = this.#context.view().quorum()
-    if (isCalm || quorum !== 'most') this.#wasHalf = quorum === 'half'
     if (isCalm && this.#forks.size === 0) {
       this.#sharedStampMs = this.#context.hybrid.stampMs() - SHARED_AFTER_MS
       this.log.trim(this.#sharedStampMs)
@@ -153,11 +117,12 @@ export class Conflicts {
    * writes may be missing, so that the keys of those writes are later sent to the new primary.
    */
   onHistoryChanged(slot: number, before: Term, term: Term): void {
-    const { partition, table } = this.#context
+    const { table } = this.#context
     // If the new term continues the same history of writes as this member's own copy, none of this
     // member's writes is lost.
-    if (sameHistory(table.copyTerm(slot) ?? before, term)) return
-    const isDirect = sameProcess(term.history.source, before)
+    const own = table.copyTerm(slot) ?? before
+    if (isBallot(term) || (!isBallot(own) && sameHistory(own, term))) return
+    const isDirect = sameProcess(term.history.source, isBallot(before) ? own : before)
     const shared = { ms: this.#sharedStampMs, counter: 0 }
     const fork = isDirect ? laterStamp(term.history.fork, shared) : shared
     const writtenStampMs = this.log.writtenStampMs(slot)
@@ -165,10 +130,6 @@ export class Conflicts {
     const earlier = this.#forks.get(slot)
     if (earlier === undefined || compareStamps(fork, earlier) < 0) this.#forks.set(slot, fork)
     this.#collectSoon()
-    if (!this.#wasHalf || partition === 'refuse' || !table.isPrimary(slot) || before.isProvisional) return
-    if (isDirect) this.#claims.set(slot, { term, forkStampMs: fork.ms })
-    else if (sameProcess(before.history.source, term))
-      this.#claims.set(slot, { term, forkStampMs: before.history.fork.ms })
   }
 
   /**
@@ -210,7 +171,6 @@ export class Conflicts {
       const earlier = this.#unsent.get(slot) ?? new Set()
       this.#unsent.set(slot, keys === 'all' || earlier === 'all' ? 'all' : keys.union(earlier))
     }
-    for (const slot of this.#forks.keys()) if (!this.#unsent.has(slot)) this.#claims.delete(slot)
     this.#forks.clear()
     this.#send()
   }
@@ -233,9 +193,7 @@ export class Conflicts {
     const parts = this.#nextParts(slots.retainAll(owner.slots))
     const done = (_failure: string | null, response: Buffer | null): void => {
       this.#isSending = false
-      if (response === null) return
-      const { applied, idle } = decode(proto.ConflictingKeysResponse, response)
-      if (this.#settle(parts, slotsFromProto(applied), slotsFromProto(idle))) clock.soon(() => this.#send())
+      if (response !== null && this.#settle(parts, decodeSlotSet(response))) clock.soon(() => this.#send())
     }
     this.#isSending = true
     if (owner.name === self().name) done(null, this.#receive(encodeParts(parts)))
@@ -256,52 +214,36 @@ export class Conflicts {
         count++
         bytes += key.length
       }
-      const forkStampMs = this.isClaimed(slot) ? (this.#claims.get(slot) as Claim).forkStampMs : 0
-      parts.push({ slot, forkStampMs, keys: unsent === 'all' ? unsent : keys })
+      parts.push({ slot, keys: unsent === 'all' ? unsent : keys })
     }
     return parts
   }
 
   /**
    * Runs on a deposed primary that has reported its written keys, and handles the new primary's
-   * response. In the slots `applied`, the new primary has evicted those keys. To the slots `idle`,
-   * it has written nothing since the two diverged, so this member may take those slots back.
-   * Returns whether the response lists any slot.
+   * response. In the slots `applied`, the new primary has evicted those keys. Returns whether there
+   * is any such slot.
    */
-  #settle(parts: readonly Part[], applied: SlotSet, idle: SlotSet): boolean {
-    const takenBack = new SlotSet()
+  #settle(parts: readonly Part[], applied: SlotSet): boolean {
     for (const { slot, keys } of parts) {
-      if (!applied.has(slot) && !idle.has(slot)) continue
-      if (idle.has(slot) && this.isClaimed(slot)) takenBack.add(slot)
-      this.#claims.delete(slot)
+      if (!applied.has(slot)) continue
       const unsent = this.#unsent.get(slot)
-      if (applied.has(slot) && keys !== 'all' && unsent !== 'all')
-        for (const key of keys) unsent?.delete(key.toString('latin1'))
-      const isDone = keys === 'all' ? applied.has(slot) : unsent !== 'all' && unsent?.size === 0
-      if (isDone || takenBack.has(slot)) this.#unsent.delete(slot)
+      if (keys !== 'all' && unsent !== 'all') for (const key of keys) unsent?.delete(key.toString('latin1'))
+      if (keys === 'all' || (unsent !== 'all' && unsent?.size === 0)) this.#unsent.delete(slot)
     }
-    if (takenBack.size > 0) this.#parts.takeBack(takenBack)
-    // Taking a slot back looks like a failover, so it was noted in `#forks` as a possible loss of
-    // this member's writes. But this member has kept all its writes, so the note is removed.
-    for (const slot of takenBack) this.#forks.delete(slot)
-    return applied.size + idle.size > 0
+    return applied.size > 0
   }
 
   /**
    * Runs on a slot's new primary, and evicts the keys that a deposed primary reports to have
-   * written. Returns two sets of slots as the response: the slots whose keys were handled, and the
-   * slots that the deposed primary may take back.
+   * written. The response has the slots whose keys were handled.
    */
   #receive(body: Buffer): Buffer {
     const { hybrid, logger, store, table } = this.#context
-    const [applied, idle] = [new SlotSet(), new SlotSet()]
+    const applied = new SlotSet()
     const counts = { evicted: -this.evictedTotal, dropped: -this.droppedTotal, wholeSlots: 0 }
-    for (const { slot, forkStampMs, keys } of decodeParts(body)) {
+    for (const { slot, keys } of decodeParts(body)) {
       if (!table.isPrimary(slot)) continue
-      if (this.log.writtenStampMs(slot) < forkStampMs) {
-        idle.add(slot)
-        continue
-      }
       applied.add(slot)
       // The reported keys are also added to this member's write log. If this member is deposed
       // later, it must report them in turn to the slot's next primary.
@@ -319,7 +261,7 @@ export class Conflicts {
     counts.dropped += this.droppedTotal
     if (counts.evicted + counts.dropped + counts.wholeSlots > 0)
       logger.warn(counts, 'a deposed primary has written keys: evicted here, or its writes are dropped if protected')
-    return encode(proto.ConflictingKeysResponse, { applied: slotsToProto(applied), idle: slotsToProto(idle) })
+    return encodeSlotSet(applied)
   }
 
   #evictKey(key: Buffer, slot: number): void {
@@ -361,8 +303,8 @@ function encodeParts(parts: readonly Part[]): Buffer {
 
 /** Throws a `MalformedError` if the body is invalid. */
 function decodeParts(body: Buffer): Part[] {
-  return decode(proto.ConflictingKeysRequest, body).parts.map(({ slot, forkStampMs, keys, isAll }) => {
+  return decode(proto.ConflictingKeysRequest, body).parts.map(({ slot, keys, isAll }) => {
     for (const key of keys) atMost(key.length, MAX_KEY_BYTES, 'the length of a key')
-    return { slot: atMost(slot, SLOT_COUNT - 1, 'a slot'), forkStampMs, keys: isAll ? 'all' : keys }
+    return { slot: atMost(slot, SLOT_COUNT - 1, 'a slot'), keys: isAll ? 'all' : keys }
   })
 }

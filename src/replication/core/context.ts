@@ -32,6 +32,8 @@ export interface Members {
    * counts as absent.
    */
   isAnyAbsent(): boolean
+  /** Whether Kubernetes has removed the member in a scale-down. */
+  isScaledDown(name: string): boolean
   /** Whether this member runs alone outside Kubernetes, and may still be told to join a cluster. */
   isStandalone(): boolean
   /**
@@ -112,8 +114,6 @@ export interface Context extends ReplicationOptions {
    * resumed from a pause that no other code has noticed yet.
    */
   readonly isFenced: () => boolean
-  /** Whether any absent member may still have copies of slots, in its memory or on its disk. */
-  readonly mayCopiesReturn: () => boolean
   /**
    * Schedules a call of `routesChanged` for the end of this turn of the event loop, so that waiting
    * requests are tried again.

@@ -3,7 +3,7 @@
  * Decoders throw a `MalformedError`.
  */
 import * as proto from '../../generated/peer.ts'
-import { atMost, decode, encode } from '../../lib/protobuf.ts'
+import { atMost, decode, encode, required, shortText } from '../../lib/protobuf.ts'
 import type { InvalidationRule } from '../../model/invalidation-rule.ts'
 import { ruleFromProto, ruleToProto, slotsFromProto, slotsToProto, stampFromProto } from '../../model/proto-values.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
@@ -52,11 +52,11 @@ export function decodeTerms(body: Buffer): Map<Term, SlotSet> {
   return termsFromProto(decode(proto.Terms, body).terms)
 }
 
-function termsToProto(terms: ReadonlyMap<Term, SlotSet>): proto.TermSlots[] {
+export function termsToProto(terms: ReadonlyMap<Term, SlotSet>): proto.TermSlots[] {
   return Array.from(terms, ([term, slots]) => ({ term: termToProto(term), slots: slotsToProto(slots) }))
 }
 
-function termsFromProto(groups: readonly proto.TermSlots[]): Map<Term, SlotSet> {
+export function termsFromProto(groups: readonly proto.TermSlots[]): Map<Term, SlotSet> {
   atMost(groups.length, SLOT_COUNT, 'the number of terms')
   const terms = new Map<Term, SlotSet>()
   for (const group of groups) {
@@ -94,16 +94,47 @@ export interface Copy {
   readonly isRestored: boolean
 }
 
+/**
+ * The members whose copies of a slot have every confirmed write, among them the primary. The stamp
+ * says when the primary of `term` proposed the set. All listed copies have reached that position.
+ */
+export interface InSyncSet extends Stamp {
+  readonly term: Term
+  /** Their names, sorted. */
+  readonly members: readonly string[]
+  /** The number of voters at that time. */
+  readonly voters: number
+}
+
+/** What a member has done since it stored an in-sync set: kept running, crashed or left in order. */
+export type Since = 'running' | 'crashed' | 'left'
+
+export function encodeInSyncSets(sets: ReadonlyMap<InSyncSet, SlotSet>): Buffer {
+  const groups = Array.from(sets, ([set, slots]) => ({ set: setToProto(set), slots: slotsToProto(slots) }))
+  return encode(proto.InSyncSets, { groups })
+}
+
+export function decodeInSyncSets(body: Buffer): Map<InSyncSet, SlotSet> {
+  const { groups } = decode(proto.InSyncSets, body)
+  atMost(groups.length, SLOT_COUNT, 'the number of sets')
+  return new Map(groups.map(({ set, slots }) => [setFromProto(required(set, 'a set')), slotsFromProto(slots)]))
+}
+
+function setToProto(set: InSyncSet): proto.InSyncSet {
+  return { stamp: set, term: termToProto(set.term), members: set.members, voters: set.voters }
+}
+
+function setFromProto({ stamp, term, members, voters }: proto.InSyncSet): InSyncSet {
+  return { ...stampFromProto(stamp), term: termFromProto(term), members: members.map(shortText), voters }
+}
+
 export interface SlotStatus {
   /** The highest term that the responding member knows for the slot. */
   readonly term: Term | null
   readonly copy: Copy | null
-  /**
-   * The latest time at which the slot is known to have had a primary, in ms of the hybrid logical
-   * clock. If the responding member knows a term for the slot, this is the current time. Otherwise
-   * it is the last such time in the member's data directory, or 0.
-   */
-  readonly seenStampMs: number
+  /** The last in-sync set that the member has stored. */
+  readonly inSync: InSyncSet | null
+  readonly since: Since
 }
 
 interface StatusGroup {
@@ -126,26 +157,29 @@ export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => Slo
   return encode(proto.SlotStatuses, { statuses: [...byTerm.values()].flat().map(statusToProto) })
 }
 
-function statusToProto({ status: { term, copy, seenStampMs }, slots }: StatusGroup): proto.SlotStatus {
+function statusToProto({ status: { term, copy, inSync, since }, slots }: StatusGroup): proto.SlotStatus {
   return {
     slots: slotsToProto(slots),
     term: term === null ? undefined : termToProto(term),
     copy: copy === null ? undefined : { ...copy, term: termToProto(copy.term) },
-    seenStampMs,
+    inSync: inSync === null ? undefined : setToProto(inSync),
+    hasCrashed: since === 'crashed',
+    hasLeft: since === 'left',
   }
 }
 
-function statusFromProto({ term, copy, seenStampMs }: proto.SlotStatus): SlotStatus {
+function statusFromProto({ term, copy, inSync, hasCrashed, hasLeft }: proto.SlotStatus): SlotStatus {
   return {
     term: term === undefined ? null : termFromProto(term),
     copy:
       copy === undefined ? null : { ...copy, term: termFromProto(copy.term), position: stampFromProto(copy.position) },
-    seenStampMs,
+    inSync: inSync === undefined ? null : setFromProto(inSync),
+    since: hasLeft ? 'left' : hasCrashed ? 'crashed' : 'running',
   }
 }
 
-function isSameStatus({ term, copy, seenStampMs }: SlotStatus, other: SlotStatus): boolean {
-  if (term !== other.term || seenStampMs !== other.seenStampMs) return false
+function isSameStatus({ term, copy, inSync, since }: SlotStatus, other: SlotStatus): boolean {
+  if (term !== other.term || inSync !== other.inSync || since !== other.since) return false
   if (copy === null || other.copy === null) return copy === other.copy
   const { isComplete, isRestored, position } = other.copy
   return (

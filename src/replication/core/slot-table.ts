@@ -14,7 +14,7 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import { forEachRange, type RangeEnd, sameNumberUntil, sameUntil } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps } from '../../model/version.ts'
-import { compareAges, compareTerms, sameHistory, sameTerm, type Term } from '../../placement/index.ts'
+import { compareAges, compareTerms, isBallot, sameHistory, sameTerm, type Term } from '../../placement/index.ts'
 import { sameProcess } from './peers.ts'
 
 /** The role of this member in one slot. */
@@ -58,7 +58,7 @@ export interface SlotTableEvents {
   onDeposed(slot: number, before: Term, by: Term): void
   /**
    * Called when this member learns of a failover of the slot: the new term `by` belongs to a
-   * different history of writes than the term `before`. The call comes before this member's role
+   * different history of writes than the term `before`, or `before` is a ballot. The call comes before this member's role
    * changes.
    */
   onHistoryChanged(slot: number, before: Term, by: Term): void
@@ -100,7 +100,7 @@ export class SlotTable {
   /** The slots of which this member has a complete copy. Must not be modified. */
   readonly completeCopies = new SlotSet()
   /**
-   * The slots whose copy has changed its term or completeness since that state was last recorded on
+   * The slots whose term, in-sync set or copy has changed since that state was last recorded on
    * disk. `Volume` removes a slot from this set when it has recorded the change.
    */
   readonly changedCopies = new SlotSet()
@@ -115,7 +115,7 @@ export class SlotTable {
    * every change, because requests read it.
    */
   #owners: SlotOwner[] = []
-  /** Slots without a known term. Must not be modified. */
+  /** Slots of which this process has known no primary yet. Must not be modified. */
   readonly unowned = SlotSet.all()
   readonly #inSync = new SlotSet()
   /** The slots that this member is primary of. Must not be modified. */
@@ -131,7 +131,10 @@ export class SlotTable {
   /** Increases whenever this member learns that a slot has changed its owner. */
   ownerVersion = 0
 
-  constructor(events: SlotTableEvents) {
+  readonly #partition: 'serve' | 'refuse'
+
+  constructor(events: SlotTableEvents, partition: 'serve' | 'refuse' = 'serve') {
+    this.#partition = partition
     this.#events = events
   }
 
@@ -294,7 +297,7 @@ export class SlotTable {
    * Handles the news that a member is primary of the slot under `term`. Returns true if `term`
    * replaces the term that was known so far.
    *
-   * Normally the higher term wins. If both terms belong to the same process, the later term wins,
+   * In a store, the higher term always wins. In a cache, it normally does. If both terms belong to the same process, the later term wins,
    * because the process has given up the earlier one.
    *
    * Two special rules apply if one of the two primaries has ended and the other is live. A later
@@ -385,7 +388,7 @@ export class SlotTable {
   #prevails(term: Term, known: Term | null, role: Role): boolean {
     if (known === null) return true
     const order = compareTerms(term, known)
-    if (order === 0) return false
+    if (order === 0 || this.#partition === 'refuse') return order > 0
     if (sameProcess(term, known)) return compareStamps(term, known) > 0
     const gone = this.#events.isGone(term.name, term.generation)
     if (gone === this.#events.isGone(known.name, known.generation)) return order > 0
@@ -404,13 +407,14 @@ export class SlotTable {
   #setTerm(slot: number, term: Term): void {
     const before = this.term(slot)
     this.#terms[slot] = term
-    if (before !== null && !sameHistory(before, term)) {
+    this.changedCopies.add(slot)
+    if (before !== null && !this.unowned.has(slot) && (isBallot(before) || !sameHistory(before, term))) {
       this.#failedOverMs[slot] = this.#events.nowMs()
       this.#events.onHistoryChanged(slot, before, term)
     }
-    if (before === null) this.unowned.delete(slot)
-    else if (sameProcess(before, term)) return
-    else {
+    if (!isBallot(term)) this.unowned.delete(slot)
+    if (sameProcess(before, term)) return
+    if (before !== null) {
       this.#ownerOf(before).slots.delete(slot)
       this.ownerVersion++
     }

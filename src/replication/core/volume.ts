@@ -1,7 +1,7 @@
 /**
- * Volume: records the state of each of this member's slot copies on disk. The state consists of the
- * copy's term, its replication position, and whether it is complete. After a restart, the copies
- * take part in a failover like any others (`ownership/failover.ts`).
+ * Volume: records on disk what this member knows about each slot: the term, the in-sync set, and
+ * the state of its copy. After a restart, a failover gets the same answers from this member as it
+ * would have got from the earlier process (`ownership/failover.ts`).
  *
  * A change of a copy's state is written to the log on disk in the same batch as the copy's entries.
  * Positions are recorded every few seconds and at a stop. After a crash, the position of a copy is
@@ -9,33 +9,33 @@
  */
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
-import { CURRENT_ON_DISK_MS, RECORD_COPIES_MS } from '../options.ts'
+import { laterStamp, type Stamp } from '../../model/version.ts'
+import { raiseAbove } from '../../model/hybrid-clock.ts'
+import { ballotOf } from '../../placement/index.ts'
+import { RECORD_COPIES_MS } from '../options.ts'
+import type { InSyncSets } from '../replicas/in-sync-sets.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
 import type { Context } from './context.ts'
-import { type Copy, decodeSlotStatus, encodeSlotStatus, type SlotStatus } from './messages.ts'
+import { decodeSlotStatus, encodeSlotStatus, type SlotStatus } from './messages.ts'
 import { addToGroup } from './slot-table.ts'
 
 export class Volume {
   readonly #context: Context
   readonly #streams: SlotStreams
-  /**
-   * The latest time at which the previous process of this member knew its slots to have a primary,
-   * as recorded on disk. In ms of the hybrid logical clock.
-   */
-  #restoredSeenStampMs = 0
+  readonly #sets: Pick<InSyncSets, 'of' | 'since' | 'restored'>
   #recordedMs = 0
+  #hasLeft = false
 
-  constructor(context: Context, streams: SlotStreams) {
+  constructor(context: Context, streams: SlotStreams, sets: Pick<InSyncSets, 'of' | 'since' | 'restored'>) {
     this.#context = context
     this.#streams = streams
+    this.#sets = sets
   }
 
-  /**
-   * Returns the latest time at which the slot is known to have had a primary, in ms of the hybrid
-   * logical clock, or 0. A failover uses it to judge whether a copy from disk is outdated.
-   */
-  seenStampMs(slot: number): number {
-    return this.#context.table.term(slot) === null ? this.#restoredSeenStampMs : this.#context.hybrid.stampMs()
+  statusOf(slot: number): SlotStatus {
+    const term = this.#context.table.term(slot)
+    const since = this.#hasLeft ? 'left' : this.#sets.since(slot)
+    return { term, copy: this.#streams.copyOf(slot), inSync: this.#sets.of(slot), since }
   }
 
   /**
@@ -43,36 +43,58 @@ export class Volume {
    * entered even if it has no entries.
    */
   restore(): void {
-    const { hybrid, store, table } = this.#context
+    const { store, table } = this.#context
     const { log } = store
     if (log === null) return
-    const copies = new Array<Copy | null>(SLOT_COUNT).fill(null)
-    for (const statuses of log.copies.map(decodeSlotStatus)) {
-      for (const { seenStampMs } of statuses.all)
-        this.#restoredSeenStampMs = Math.max(this.#restoredSeenStampMs, seenStampMs)
-      for (let slot = 0; slot < SLOT_COUNT; slot++) {
-        const status = statuses.get(slot)
-        if (status !== undefined) copies[slot] = status.copy
-      }
+    const records = log.copies.map(decodeSlotStatus)
+    const groups = new Map<SlotStatus | undefined, SlotSet>()
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      addToGroup(groups, records.findLast((record) => record.get(slot))?.get(slot), slot)
+      if (store.slotEntries(slot) > 0) table.copyRestored(slot, null, false)
     }
-    const byCopy = new Map<Copy | null, SlotSet>()
-    for (const [slot, copy] of copies.entries()) addToGroup(byCopy, copy, slot)
-    for (const slot of byCopy.get(null) ?? []) if (store.slotEntries(slot) > 0) table.copyRestored(slot, null, false)
-    for (const [copy, slots] of byCopy) {
-      if (copy === null) continue
-      // The copies of these slots were all updated by one replication stream, and the log on disk
-      // keeps the order of that stream. So all of the copies are up to date as of the newest entry
-      // in any of them.
-      const newestMs = Math.max(...Array.from(slots, (slot) => store.slotNewestMs(slot)))
-      const position = newestMs < copy.position.ms ? copy.position : { ms: newestMs + 1, counter: 0 }
-      hybrid.observe(position)
-      for (const slot of slots) {
-        table.copyRestored(slot, copy.term, copy.isComplete && log.wasIntact)
-        this.#streams.end(slot, position)
-      }
-    }
+    table.batch(() => {
+      for (const [status, slots] of groups) if (status !== undefined) this.#restore(status, slots, log.wasIntact)
+    })
     this.#record(SlotSet.all())
-    log.beforeBatch = () => this.#record(table.changedCopies)
+    log.beforeBatch = () => this.recordChanges()
+  }
+
+  #restore({ term, copy, inSync, since }: SlotStatus, slots: SlotSet, isIntact: boolean): void {
+    const { hybrid, partition, table } = this.#context
+    // The recorded primary may have ended long ago, but a store must still follow no lower term.
+    const ballot = term !== null && partition === 'refuse' ? ballotOf(term) : null
+    for (const slot of slots) {
+      if (ballot !== null) table.adopt(slot, ballot)
+      this.#sets.restored(slot, inSync, since === 'running' ? 'crashed' : since)
+    }
+    if (copy === null) return
+    const position = this.#positionOf(slots, copy.position)
+    hybrid.observe(position)
+    for (const slot of slots) {
+      table.copyRestored(slot, copy.term, copy.isComplete && isIntact)
+      this.#streams.end(slot, position)
+    }
+  }
+
+  /**
+   * The copies of these slots were all updated by one replication stream, and the log on disk keeps
+   * the order of that stream. So all of them are up to date as of the newest entry in any of them.
+   */
+  #positionOf(slots: SlotSet, recorded: Stamp): Stamp {
+    const { store } = this.#context
+    const newestMs = Math.max(...Array.from(slots, (slot) => store.slotNewestMs(slot)))
+    const position = { ...laterStamp(recorded, { ms: newestMs, counter: 0 }) }
+    const visit = (entry: Stamp): boolean => {
+      raiseAbove(position, entry)
+      return true
+    }
+    // Two copies can differ by a write within one millisecond, so the counter matters too.
+    for (const slot of slots) if (store.slotNewestMs(slot) >= position.ms) store.scanSlot(slot, null, visit)
+    return position
+  }
+
+  recordChanges(): void {
+    this.#record(this.#context.table.changedCopies)
   }
 
   /**
@@ -85,26 +107,19 @@ export class Volume {
     this.#record(SlotSet.all())
   }
 
-  /**
-   * Records the state of the slot copies on disk at a planned stop. If other members keep running,
-   * they will accept writes that these copies lack. In that case, the record claims that the slots
-   * were still being written some time after the stop. After a restart, the copies then count as
-   * outdated.
-   */
+  /** Records a planned stop, after which the other members may go on without a majority. */
   onLeft(): void {
-    const { hybrid, self, view } = this.#context
-    const othersStay = [...view().present()].some(({ name, leaving }) => name !== self().name && !leaving)
-    this.#record(SlotSet.all(), othersStay ? hybrid.stampMs() + 2 * CURRENT_ON_DISK_MS : 0)
+    this.#hasLeft = true
+    this.#record(SlotSet.all())
   }
 
-  #record(slots: SlotSet, leastSeenStampMs: number = 0): void {
+  #record(slots: SlotSet): void {
     const { discards, store, table } = this.#context
     if (store.log === null || slots.size === 0) return
-    const statusOf = (slot: number): SlotStatus => ({
-      term: null,
-      copy: discards.slots.has(slot) && !table.isCopyComplete(slot) ? null : this.#streams.copyOf(slot),
-      seenStampMs: Math.max(leastSeenStampMs, this.seenStampMs(slot)),
-    })
+    const statusOf = (slot: number): SlotStatus => {
+      const status = this.statusOf(slot)
+      return discards.slots.has(slot) && !table.isCopyComplete(slot) ? { ...status, copy: null } : status
+    }
     const record = encodeSlotStatus(slots, statusOf)
     store.log.writeCopies(record, slots.size === SLOT_COUNT)
     table.changedCopies.removeAll(slots.copy())

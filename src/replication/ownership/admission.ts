@@ -4,6 +4,7 @@
  *
  * A member executes a request only if it is the primary of the slot, is not fenced (`fence.ts`),
  * does not wait for a majority lease (`majority-lease.ts`), and no transaction has locked the slot.
+ * As an exception, a member of a store that is cut off answers reads for slots without a primary.
  * Every request passes these checks, so they allocate nothing.
  */
 
@@ -36,7 +37,7 @@ export class Admission {
 
   /** Whether this member may execute requests for the slot now. */
   executes(slot: number): boolean {
-    return this.#serves(slot) && !this.#table.lockedSlots.has(slot)
+    return (this.#serves(slot) || this.#readsAlone(slot)) && !this.#table.lockedSlots.has(slot)
   }
 
   /**
@@ -61,8 +62,21 @@ export class Admission {
     const term = this.#table.term(slot)
     if (term === null) return null
     const self = this.#context.self()
-    if (term.name !== self.name) return this.#context.members.isGone(term.name, term.generation) ? null : term.name
+    if (term.name !== self.name && !this.#context.members.isGone(term.name, term.generation)) return term.name
     return this.executes(slot) ? 'here' : null
+  }
+
+  /**
+   * Whether this member refuses writes, and answers reads in place of a primary that it cannot
+   * reach. With volumes, the data outlives that primary, so only a complete copy may answer.
+   */
+  #readsAlone(slot: number): boolean {
+    const table = this.#table
+    if (!this.#lease.refusesWrites || this.#fence.isFenced || table.unowned.has(slot)) return false
+    const { members, store, view } = this.#context
+    const { name, generation } = table.knownTerm(slot)
+    if (view().quorum() === 'most' || !members.isGone(name, generation)) return false
+    return store.log === null || (table.isCopyComplete(slot) && !table.restored.has(slot))
   }
 
   #serves(slot: number): boolean {

@@ -1,24 +1,22 @@
 /**
  * Failover: takes over slots whose owner is gone, or that never had one.
  *
- * 1. A member that finds such a slot is a candidate. It asks every live member which term it knows
- *    for the slot and which copy it has, and waits until each one has responded or is gone.
+ * A member that finds such a slot is a candidate. It asks every live member which term, in-sync set
+ * and copy it has, and waits until each one has responded or is gone. The member with the best copy
+ * takes over, and begins a new history with that copy alone. Without any copy, the preference order
+ * decides, and the slot starts empty. The other candidates ask again a little later.
  *
- * 2. The member with the best copy takes over (`copy-choice.ts`), and begins a new history with
- * that copy alone. Without any copy, the preference order decides, and the slot starts empty. The
- * other candidates wait `YIELD_TO_BETTER_COPY_MS` and ask again. A candidate that does not take its
- * slots delays the next one by `CANDIDATE_TIMEOUT_MS`.
+ * The option `partition` decides which copies count, and how long a slot waits for absent members:
+ *
+ * - A store (`refuse`) needs a quorum, and waits for as long as `in-sync-rule.ts` says. The best
+ *   candidate then asks again with a ballot, as in Paxos. A member that has answered a ballot
+ *   confirms nothing to the old primary any more, so the second answers are final.
+ * - A cache (`serve`) uses a current copy (`copy-choice.ts`), also in a minority. If it needs the
+ *   volumes of stopped members, it waits for them for at most `maxAbsenceMs`.
  *
  * A slot that never had a primary is taken only when every member that discovery expects has
  * responded, or is known not to run. After `startWaitMs`, the candidate stops waiting and takes the
  * slot under a low-ranking (minority) term.
- *
- * A copy that was restored from disk is used only if all expected members have responded, or if a
- * majority has responded and the copy was kept up to date for as long as any of those members ran.
- *
- * If entries may not be evicted and an absent member may have a better copy, the term is
- * provisional. If that member returns with a copy that outranks the provisional term, it takes the
- * slot from the live owner. With `partition=refuse`, the slot waits for that member instead.
  *
  * A member that was paused, isolated or declared dead cancels its failovers and starts again,
  * because other members may have taken the slots meanwhile.
@@ -32,9 +30,25 @@ import { slotsFromProto, slotsToProto } from '../../model/proto-values.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, laterStamp, ZERO_STAMP } from '../../model/version.ts'
-import { compareAges, compareTerms, inheritRank, sameHistory, type Term } from '../../placement/index.ts'
+import {
+  ballotOf,
+  isBallot,
+  compareAges,
+  compareTerms,
+  inheritRank,
+  sameHistory,
+  type Term,
+} from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
-import { type Copy, decodeSlotStatus, encodeSlotStatus, encodeTerms, type SlotStatuses } from '../core/messages.ts'
+import {
+  type Copy,
+  decodeSlotStatus,
+  encodeSlotStatus,
+  encodeTerms,
+  type SlotStatuses,
+  termsFromProto,
+  termsToProto,
+} from '../core/messages.ts'
 import { sameProcess } from '../core/peers.ts'
 import { addToGroup } from '../core/slot-table.ts'
 import type { Volume } from '../core/volume.ts'
@@ -50,16 +64,17 @@ import {
 } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
-import { chooseCopies, type Offer, outranks, reaches } from './copy-choice.ts'
+import { currentCopies, type Offer, outranks } from './copy-choice.ts'
+import { type Answer, type Attendance, compareCopies, judge, type Verdict } from './in-sync-rule.ts'
 import type { LostSlots } from './lost-slots.ts'
 import type { MajorityLease } from './majority-lease.ts'
 
 export interface FailoverParts {
   readonly replicas: Replicas
   readonly streams: SlotStreams
-  readonly volume: Pick<Volume, 'seenStampMs'>
+  readonly volume: Pick<Volume, 'statusOf'>
   readonly lostSlots: Pick<LostSlots, 'lost'>
-  readonly lease: Pick<MajorityLease, 'hasQuorum'>
+  readonly lease: Pick<MajorityLease, 'isQuorum'>
 }
 
 interface Round {
@@ -67,13 +82,8 @@ interface Round {
   readonly startedMs: number
   readonly waiting: Set<string>
   readonly responses: Map<string, SlotStatuses>
-  /**
-   * The results of querying the other members in a failover, by slot. `offers` has their copies of
-   * the slot. `seenStampMs` has the latest time at which any of them knew the slot to have a
-   * primary. Both are filled when the querying ends.
-   */
-  readonly offers: Map<number, Offer[]>
-  readonly seenStampMs: Float64Array
+  /** The responses by slot, without those that have neither a copy nor an in-sync set. */
+  readonly answers: Map<number, Answer[]>
   /**
    * Whether the failover has stopped waiting for responses although a live member has not
    * responded.
@@ -85,17 +95,12 @@ interface Round {
  * The facts about the cluster that a failover needs and that are the same for all slots, so that
  * they are computed only once.
  */
-interface Circumstances {
+interface Circumstances extends Attendance {
   readonly quorum: 'most' | 'half' | 'few'
   /** Whether a member that discovery expects may be running, but has not responded. */
   readonly isAnyUnknown: boolean
-  /**
-   * Whether any member that discovery expects has not responded, even if that member is known to be
-   * stopped.
-   */
-  readonly isAnyAbsent: boolean
-  /** Whether a member that has not responded may have copies of slots, in its memory or on disk. */
-  readonly mayReturn: boolean
+  /** The members that have crashed or are cut off, as opposed to those that have stopped. */
+  readonly unreachable: readonly string[]
   /** Whether this member runs alone, expects no other members, and has never stored an entry. */
   readonly isUnused: boolean
 }
@@ -109,20 +114,20 @@ interface Takeover {
    */
   readonly copy: Copy | null
   readonly hasQuorum: boolean
-  readonly isProvisional: boolean
-  /**
-   * Whether the copy lacks later writes to the slot. If so, its evictable entries are removed
-   * before the slot is served, because their values may be old.
-   */
-  readonly isOutdated: boolean
   /** Whether entries that the slot once had may be missing. */
+  readonly isLost: boolean
+}
+
+/** The copies that may take a slot over, and whether the best of them may lack entries. */
+interface Choice {
+  readonly offers: readonly Offer[]
   readonly isLost: boolean
 }
 
 /**
  * The reason why this member does not take a slot over yet. `unknown`: it waits for members that
  * discovery expects. `few`: it sees only a minority of the cluster. `better`: another member is a
- * better candidate. `absent`: an absent member may have a copy with keys that must not be lost.
+ * better candidate. `absent`: an absent member may have writes that the others lack.
  */
 type Wait = 'unknown' | 'few' | 'better' | 'absent'
 
@@ -171,11 +176,11 @@ export class Failover {
    * write, the primaries of that cluster keep their slots.
    */
   isUnused = false
-  /**
-   * The number of slots whose failover was postponed at the last attempt, because an absent member
-   * may have a better copy.
-   */
-  #waitingSlots = 0
+  /** The slots that wait for absent members, and the sorted names of those members. */
+  #waitingSlots = new SlotSet()
+  awaited: readonly string[] = []
+  /** The ballots of this process, each with the term that it is for. */
+  readonly #ballots = new WeakMap<Term, Term>()
 
   constructor(context: Context, parts: FailoverParts) {
     this.#context = context
@@ -190,13 +195,10 @@ export class Failover {
       // like a voter in Raft. Otherwise the old primary could confirm writes that the new primary
       // will not have.
       for (const slot of orphaned) streams.of(slot)?.holdAcknowledgements()
-      respond?.(
-        encodeSlotStatus(slots, (slot) => ({
-          term: table.term(slot),
-          copy: streams.copyOf(slot),
-          seenStampMs: volume.seenStampMs(slot),
-        })),
-      )
+      table.batch(() => {
+        for (const [ballot, some] of termsFromProto(request.ballots)) for (const slot of some) table.adopt(slot, ballot)
+      })
+      respond?.(encodeSlotStatus(slots, (slot) => volume.statusOf(slot)))
     })
   }
 
@@ -211,19 +213,19 @@ export class Failover {
 
   /**
    * Whether this member has a complete copy of the slot that should replace the data of the slot's
-   * current primary, because the copy's term wins over that primary's term.
+   * current primary, because the copy's term wins over that primary's term. That happens only in a cache.
    */
   hasBetterCopy(slot: number): boolean {
-    const { table } = this.#context
+    const { partition, table } = this.#context
     const term = table.term(slot)
-    if (term === null || (term.hasQuorum && !term.isProvisional && !table.restored.has(slot))) return false
+    if (partition === 'refuse' || term === null || (term.hasQuorum && !table.restored.has(slot))) return false
     const copy = this.#parts.streams.copyOf(slot)
     if (copy?.isComplete !== true) return false
     // A copy that was restored from disk can have a later and higher term than the slot's current
     // primary. In that case, the current primary was replaced at some point without ever learning
     // of it, so the copy wins.
     const isLater = compareAges(copy.term, term) > 0 && compareTerms(copy.term, term) > 0
-    return outranks(copy, term) || (isLater && !sameHistory(copy.term, term))
+    return (!copy.isRestored && outranks(copy, term)) || (isLater && !sameHistory(copy.term, term))
   }
 
   /**
@@ -271,31 +273,14 @@ export class Failover {
     }
   }
 
-  /**
-   * Makes this member primary again of slots from which it was deposed. Its new term is higher than
-   * the term of the member that replaced it.
-   */
-  takeBack(slots: SlotSet): void {
-    const { hybrid, logger, self, table } = this.#context
-    for (const [known, some] of table.byTerm(slots)) {
-      const byOwn = new Map<Term, SlotSet>()
-      for (const slot of some) addToGroup(byOwn, table.copyTerm(slot) as Term, slot)
-      for (const [own, taken] of byOwn) {
-        const stamp = hybrid.nextAbove(known)
-        // Taking the slots back begins a new history of writes, but it keeps the `fork` timestamp
-        // of this member's old history. The member that now loses the slots needs that timestamp to
-        // find the writes that only it has. The rank comes from that member's term, because the new
-        // term must win over it.
-        const history = { ...own.history, ...inheritRank(known), ...stamp, founder: self().name }
-        this.#take(taken, { ...stamp, ...self(), hasQuorum: known.hasQuorum, isProvisional: false, history })
-      }
-    }
-    logger.info({ slots: slots.size }, 'took slots back: only this side of the partition has written to them')
-  }
-
   #queryOne(name: string, slots: SlotSet, timeoutMs: number, done: (statuses: SlotStatuses | null) => void): void {
+    const { partition, table } = this.#context
     const orphaned = this.#orphaned().retainAll(slots)
-    const request = encode(proto.SlotStatusRequest, { slots: slotsToProto(slots), orphaned: slotsToProto(orphaned) })
+    const request = encode(proto.SlotStatusRequest, {
+      slots: slotsToProto(slots),
+      orphaned: slotsToProto(partition === 'serve' ? orphaned : new SlotSet()),
+      ballots: termsToProto(new Map([...table.byTerm(orphaned)].filter(([term]) => isBallot(term)))),
+    })
     this.#context.relayedCalls.call(name, CallKind.SLOT_STATUS, request, timeoutMs, (_failure, body) =>
       done(body === null ? null : decodeSlotStatus(body)),
     )
@@ -335,6 +320,7 @@ export class Failover {
     this.#withoutOwner = without
     this.#unownedSlots = unownedSlots
     this.#forced.retainAll(unownedSlots)
+    if (this.#waitingSlots.retainAll(unownedSlots).size === 0) this.awaited = []
   }
 
   #ask(nowMs: number): void {
@@ -347,8 +333,7 @@ export class Failover {
       startedMs: nowMs,
       waiting: new Set(),
       responses: new Map(),
-      offers: new Map(),
-      seenStampMs: new Float64Array(SLOT_COUNT),
+      answers: new Map(),
       silent: false,
     }
     this.#advance(this.#round, nowMs)
@@ -392,34 +377,79 @@ export class Failover {
   }
 
   #decide(round: Round, nowMs: number): void {
-    const { logger, members, store, view } = this.#context
+    const { logger, members, self } = this.#context
     const asked = [...round.slots]
     for (const [name, response] of round.responses) this.#learn(round, asked, name, response)
     this.#findUnowned(nowMs)
-    const circumstances: Circumstances = {
-      quorum: this.#parts.lease.hasQuorum() ? 'most' : view().quorum(),
-      isAnyUnknown: round.silent || members.unknown().length > 0,
-      isAnyAbsent: round.silent || members.isAnyAbsent(),
-      mayReturn: round.silent || this.#context.mayCopiesReturn(),
-      isUnused: members.isStandalone() && store.highestStamp.ms === 0,
-    }
+    const circumstances = this.#circumstances(round)
     this.isUnused = circumstances.isUnused
     const waits: Record<Wait, number> = { unknown: 0, few: 0, better: 0, absent: 0 }
     const takeovers = new Map<number, Takeover>()
+    const [waitingSlots, awaited] = [new SlotSet(), new Set<string>()]
+    const { name } = self()
     for (const slot of round.slots.copy().retainAll(this.#unownedSlots)) {
-      const decision = this.#decideSlot(slot, round, circumstances, nowMs)
+      const answers = [...(round.answers.get(slot) ?? []), { name, ...this.#parts.volume.statusOf(slot) }]
+      const verdict = judge(answers, circumstances)
+      const offers = answers.filter((answer): answer is Answer & Offer => answer.copy !== null)
+      const decision = this.#decideSlot(slot, offers, verdict, round, circumstances)
       if (typeof decision === 'string') waits[decision]++
       else takeovers.set(slot, decision)
+      if (decision !== 'absent') continue
+      waitingSlots.add(slot)
+      for (const other of verdict.awaited) awaited.add(other)
     }
     if (waits.better === 0) this.#yieldingSinceMs = null
     else this.#yieldingSinceMs ??= nowMs
     if (waits.unknown + waits.few > 0) logger.debug({ ...waits, unknown: members.unknown() }, 'failover postponed')
-    if (waits.absent > 0 && this.#waitingSlots === 0) logger.warn({ slots: waits.absent }, WAITS_FOR_COPY)
-    this.#waitingSlots = waits.absent
-    if (takeovers.size === 0) return
-    const lost = [...takeovers.values()].filter(({ isLost }) => isLost).length
-    logger.info({ slots: takeovers.size, lost, quorum: circumstances.quorum === 'most' }, BECAME_PRIMARY)
-    this.#takeOver(takeovers, new Map())
+    const names = [...awaited].sort()
+    if (names.length > 0 && names.join() !== this.awaited.join() && !this.#context.leaving())
+      logger.warn({ slots: waitingSlots.size, members: names }, WAITS_FOR_COPY)
+    this.awaited = names
+    this.#waitingSlots = waitingSlots
+    const hasBallots = circumstances.quorum === 'most' && this.#castBallots(takeovers)
+    if (takeovers.size > 0) {
+      const lost = [...takeovers.values()].filter(({ isLost }) => isLost).length
+      logger.info({ slots: takeovers.size, lost, quorum: circumstances.quorum === 'most' }, BECAME_PRIMARY)
+      if (lost > 0) logger.warn({ slots: lost }, LOST)
+      this.#takeOver(takeovers, new Map())
+    }
+    if (hasBallots) this.#notBeforeMs = nowMs
+  }
+
+  #circumstances({ responses, silent }: Round): Circumstances {
+    const { members, partition, self, store, view } = this.#context
+    const { isLoaded, mayRun } = members.voters()
+    const hasAnswered = (name: string): boolean => name === self().name || responses.has(name)
+    const hasVolumes = store.log !== null
+    return {
+      absent: [...mayRun.keys(), ...(isLoaded ? [] : ['discovery'])].filter((name) => !hasAnswered(name)),
+      mayReturn: (name) => !hasAnswered(name) && (hasVolumes || mayRun.get(name) === true),
+      hasVolumes,
+      syncsWrites: partition === 'refuse' && store.log?.syncsWrites === true,
+      quorum: partition === 'serve' ? view().quorum() : this.#parts.lease.isQuorum(responses.keys()) ? 'most' : 'few',
+      isAnyUnknown: silent || members.unknown().length > 0,
+      unreachable: members.unreachable(),
+      isUnused: members.isStandalone() && store.highestStamp.ms === 0,
+    }
+  }
+
+  /**
+   * In a store, casts a ballot for each slot that has none of this process yet, and removes the slot
+   * from `takeovers`. The next round asks with these ballots. Returns whether there are any.
+   */
+  #castBallots(takeovers: Map<number, Takeover>): boolean {
+    const { partition, table } = this.#context
+    if (partition === 'serve') return false
+    const [terms, ballots] = [new Map<string, Term>(), new Map<Term, Term>()]
+    table.batch(() => {
+      for (const [slot, takeover] of takeovers) {
+        if (takeover.known !== null && this.#ballots.has(takeover.known)) continue
+        table.adopt(slot, ballots.getOrInsertComputed(this.#termFor(takeover, terms), ballotOf))
+        takeovers.delete(slot)
+      }
+    })
+    for (const [term, ballot] of ballots) this.#ballots.set(ballot, term)
+    return ballots.size > 0
   }
 
   /**
@@ -429,14 +459,13 @@ export class Failover {
   #learn(round: Round, asked: readonly number[], name: string, response: SlotStatuses): void {
     const { calls, table } = this.#context
     // In a new cluster, no member has a term or a copy, so the loop over all slots is skipped.
-    if (response.all.every(({ term, copy, seenStampMs }) => term === null && copy === null && seenStampMs === 0)) return
+    if (response.all.every(({ term, copy, inSync }) => term === null && copy === null && inSync === null)) return
     const replaced = new Map<Term, SlotSet>()
     for (const slot of asked) {
       const status = response.get(slot)
       if (status === undefined) continue
-      const { term, copy, seenStampMs } = status
-      if (copy !== null) round.offers.set(slot, [...(round.offers.get(slot) ?? []), { name, copy }])
-      round.seenStampMs[slot] = Math.max(round.seenStampMs[slot] as number, seenStampMs)
+      const { term, copy, inSync } = status
+      if (copy !== null || inSync !== null) round.answers.getOrInsert(slot, []).push({ name, ...status })
       if (term === null || term === table.term(slot)) continue
       table.adopt(slot, term)
       const known = table.knownTerm(slot)
@@ -448,60 +477,81 @@ export class Failover {
     if (replaced.size > 0) calls.tell(name, CallKind.TERMS, encodeTerms(replaced))
   }
 
-  #decideSlot(slot: number, round: Round, circumstances: Circumstances, nowMs: number): Takeover | Wait {
-    const { members, partition, self, startWaitMs, store, table, view } = this.#context
-    const { quorum, isAnyUnknown, isAnyAbsent, mayReturn, isUnused } = circumstances
-    const { streams, volume } = this.#parts
+  #decideSlot(
+    slot: number,
+    all: Offer[],
+    verdict: Verdict,
+    round: Round,
+    circumstances: Circumstances,
+  ): Takeover | Wait {
+    const { leaving, members, partition, self, startWaitMs, table } = this.#context
+    const { quorum, isAnyUnknown, isUnused } = circumstances
     const known = table.term(slot)
-    const waitedMs = nowMs - (this.#unownedSinceMs[slot] as number)
-    if (known === null && isAnyUnknown && !round.silent && waitedMs < startWaitMs) return 'unknown'
-    if (known !== null && quorum === 'few' && Math.min(waitedMs, nowMs - this.#fewSinceMs) < MINORITY_WAIT_MS)
-      return 'few'
+    const choice =
+      partition === 'refuse'
+        ? this.#chooseForStore(slot, all, verdict, circumstances)
+        : this.#chooseForCache(slot, all, verdict, circumstances)
+    if (typeof choice === 'string') return choice
+    if (known === null && isAnyUnknown && !round.silent && this.#waitedMs(slot) < startWaitMs) return 'unknown'
 
-    const { name } = self()
-    const own = streams.copyOf(slot)
-    const all = [...(round.offers.get(slot) ?? []), ...(own === null ? [] : [{ name, copy: own }])]
-    const choice = chooseCopies(all, known, store.evictsAnyKey, (a, b) => this.#precedes(slot, a, b))
-    const seenStampMs = Math.max(round.seenStampMs[slot] as number, volume.seenStampMs(slot))
-    const isForced = this.#forced.has(slot)
-    const isProven = ({ copy }: Offer): boolean =>
-      !copy.isRestored || !isAnyAbsent || isForced || (quorum === 'most' && reaches(copy, seenStampMs))
-    const offers = choice.offers.filter(isProven)
-    const isUnproven = choice.offers[0] !== offers[0]
-    const isWhole = choice.isCurrent && offers[0]?.copy.isComplete === true && !isUnproven
-    const hasLiveOwner = known !== null && !members.isGone(known.name, known.generation)
-
-    // Whether a better copy of the slot is likely to return from another member's disk. That is
-    // assumed if the best copy so far comes from disk and may be outdated. It is also assumed if
-    // members have data directories, and the slot's last primary has left or its pod was deleted.
-    const expectsVolume = isUnproven || (store.log !== null && known !== null && view().isConfirmedGone(known.name))
-    if (!isWhole && expectsVolume && isAnyAbsent && !hasLiveOwner && !isForced && waitedMs < startWaitMs)
-      return 'unknown'
-    const mayLack = !store.evictsAnyKey && mayReturn && !isForced
-    if (mayLack && (isUnproven || (!isWhole && partition === 'refuse' && seenStampMs > 0))) return 'absent'
-
-    const rank = offers.findIndex((offer) => offer.name === name)
+    const [best] = choice.offers.toSorted(
+      (a, b) => compareCopies(b.copy, a.copy) || (this.#precedes(slot, a.name, b.name) ? -1 : 1),
+    )
+    const own = choice.offers.find(({ name }) => name === self().name)
     // This member normally leaves the slot to a better candidate. It must not do so if the slot's
     // term already names this member, as after a failed transfer. The other members then consider
-    // this member the primary, so none of them would take over.
+    // this member the primary, so none of them would take over. In a store, the ballot ends that
+    // term, and the next round chooses again.
     if (!sameProcess(known, self())) {
-      if (rank < 0 && hasLiveOwner) table.copyIncomplete(slot)
-      const yieldedMs = Math.min(waitedMs, nowMs - (this.#yieldingSinceMs ?? nowMs))
-      const timeouts = Math.floor(yieldedMs / CANDIDATE_TIMEOUT_MS)
-      if (rank < 0 ? hasLiveOwner || this.#hasPredecessors(slot, round, offers, timeouts) : rank > timeouts)
-        return 'better'
+      const hasLiveOwner = known !== null && !members.isGone(known.name, known.generation)
+      if (own === undefined && hasLiveOwner) table.copyIncomplete(slot)
+      if (own !== best) return 'better'
+      if (own === undefined && (hasLiveOwner || leaving() || this.#hasPredecessors(slot, round))) return 'better'
     }
-    const copy = rank < 0 ? null : own
-    const isLost = rank !== 0 || !isWhole
-    return {
-      known,
-      copy,
-      hasQuorum:
-        !isUnused && (known === null && seenStampMs === 0 ? !isAnyUnknown : quorum === 'most' && !round.silent),
-      isProvisional: mayLack && (isLost || copy?.term.isProvisional === true),
-      isOutdated: !choice.isCurrent,
-      isLost: isLost && seenStampMs > 0,
+    const isNew = known === null && verdict.set === null
+    const hasQuorum =
+      partition === 'refuse'
+        ? quorum === 'most' && (!isUnused || known?.hasQuorum === true)
+        : !isUnused && (isNew ? !isAnyUnknown : quorum === 'most' && !round.silent)
+    return { known, copy: own?.copy ?? null, hasQuorum, isLost: !isNew && (choice.isLost || own !== best) }
+  }
+
+  #chooseForStore(slot: number, offers: Offer[], verdict: Verdict, circumstances: Circumstances): Choice | Wait {
+    const { hasVolumes, isAnyUnknown, quorum } = circumstances
+    if (verdict.awaited.length > 0 && !this.#forced.has(slot)) return 'absent'
+    // A minority may start a new cluster, although it refuses writes. Any other term replaces its own.
+    const isNew = this.#context.table.term(slot) === null && !hasVolumes && isAnyUnknown
+    if (quorum !== 'most' && !isNew) return 'few'
+    return { offers, isLost: verdict.set !== null && !verdict.isWhole }
+  }
+
+  #chooseForCache(slot: number, all: Offer[], { set, awaited }: Verdict, circumstances: Circumstances): Choice | Wait {
+    const { leaving, maxAbsenceMs, members, table } = this.#context
+    const known = table.term(slot)
+    if (known !== null && circumstances.quorum === 'few' && this.#waitedMs(slot, this.#fewSinceMs) < MINORITY_WAIT_MS)
+      return 'few'
+    let offers = currentCopies(all, known ?? set?.term ?? null)
+    const live = offers.filter(({ copy }) => !copy.isRestored)
+    if (awaited.length > 0 && !this.#forced.has(slot)) {
+      // A cache does not wait for a primary that has crashed or is cut off.
+      const hasStopped =
+        known === null ||
+        this.#waitingSlots.has(slot) ||
+        (members.isGone(known.name, known.generation) && !circumstances.unreachable.includes(known.name))
+      if (hasStopped && leaving()) return 'absent'
+      if (!live.some(({ copy }) => copy.isComplete)) {
+        const isExpected = awaited.some((name) => !members.isScaledDown(name))
+        if (hasStopped && isExpected && this.#waitedMs(slot) < maxAbsenceMs) return 'absent'
+        // An absent member of the in-sync set may have deleted keys that the volumes here still have.
+        if (awaited.some((name) => set?.members.includes(name))) offers = live
+      }
     }
+    return { offers, isLost: !offers.some(({ copy }) => copy.isComplete) }
+  }
+
+  /** For how long the slot has had no owner, counted from `sinceMs` at the earliest. */
+  #waitedMs(slot: number, sinceMs: number = 0): number {
+    return this.#context.clock.cachedNow() - Math.max(sinceMs, this.#unownedSinceMs[slot] as number)
   }
 
   #precedes(slot: number, a: string, b: string): boolean {
@@ -510,21 +560,19 @@ export class Failover {
   }
 
   /**
-   * Whether this member, which has no usable copy of the slot, must leave the failover to other
-   * members for now. Members with a copy go first, followed by the members that precede this one in
-   * preference order. Each of them gets one timeout period to act, and `timeouts` is the number of
-   * periods that have passed.
+   * Whether this member must leave it to another one to start the slot empty. Each member that
+   * precedes this one in preference order gets `CANDIDATE_TIMEOUT_MS` to act.
    */
-  #hasPredecessors(slot: number, round: Round, offers: readonly Offer[], timeouts: number): boolean {
+  #hasPredecessors(slot: number, round: Round): boolean {
     const { self, view } = this.#context
     const { ring } = view()
-    const isBefore = (name: string): boolean =>
-      round.responses.has(name) && this.#precedes(slot, name, self().name) && offers.every((one) => one.name !== name)
-    let count = offers.length
+    const yieldedMs = this.#yieldingSinceMs === null ? 0 : Math.max(0, this.#waitedMs(slot, this.#yieldingSinceMs))
+    const timeouts = Math.floor(yieldedMs / CANDIDATE_TIMEOUT_MS)
+    let count = 0
     for (let rank = 0; rank < ring.names.length && count <= timeouts; rank++) {
       const name = ring.at(slot, rank)
       if (name === self().name && view().isAvailable(name)) break
-      if (isBefore(name)) count++
+      if (round.responses.has(name) && this.#precedes(slot, name, self().name)) count++
     }
     return count > timeouts
   }
@@ -535,7 +583,7 @@ export class Failover {
    * same conditions share one new term, so `terms` caches the new terms across these turns.
    */
   #takeOver(takeovers: Map<number, Takeover>, terms: Map<string, Term>): void {
-    const { clock, discards, hybrid, store, table, view } = this.#context
+    const { clock, discards, hybrid, members, table, view } = this.#context
     const { lostSlots, streams } = this.#parts
     const groups = new Map<Term, SlotSet>()
     let count = 0
@@ -546,16 +594,12 @@ export class Failover {
         // Without a usable copy, the slot starts empty, and leftover entries are removed. As an
         // exception, the only member of a cluster keeps the entries that it could load from damaged
         // files.
-        const keeps = copy !== null || (view().size === 1 && !this.#context.members.isAnyAbsent() && known === null)
+        const keeps = copy !== null || (view().size === 1 && !members.isAnyAbsent() && table.copyTerm(slot) === null)
         if (!keeps && table.hasCopy(slot)) streams.discard(slot)
-        if (takeover.isOutdated) {
-          discards.begin(slot, { selects: (entry) => store.isEvictable(entry) })
-          takeovers.set(slot, { ...takeover, isOutdated: false })
-        }
         if (discards.slots.has(slot)) continue
         count++
         takeovers.delete(slot)
-        const term = this.#termFor(takeover, terms)
+        const term = (known && this.#ballots.get(known)) ?? this.#termFor(takeover, terms)
         if (isLost) lostSlots.lost(slot, Math.max(term.ms, hybrid.stampMs()))
         addToGroup(groups, term, slot)
       }
@@ -570,14 +614,14 @@ export class Failover {
     })
   }
 
-  #termFor({ known, copy, hasQuorum, isProvisional }: Takeover, terms: Map<string, Term>): Term {
+  #termFor({ known, copy, hasQuorum }: Takeover, terms: Map<string, Term>): Term {
     const { hybrid, self } = this.#context
     const source = copy && { name: copy.term.name, generation: copy.term.generation }
-    const [fork, baseStampMs] = [copy?.position, baseStampMsOf(copy, isProvisional)]
+    const fork = copy?.position
     const { inheritedStampMs, inheritedTermMs } = inheritRank(copy?.term ?? null)
     const floor = laterStamp(known ?? ZERO_STAMP, copy?.term ?? ZERO_STAMP)
-    const origin = [source?.name, source?.generation, fork?.ms, fork?.counter, baseStampMs]
-    const id = [hasQuorum, isProvisional, ...origin, inheritedStampMs, inheritedTermMs].join(' ')
+    const origin = [source?.name, source?.generation, fork?.ms, fork?.counter]
+    const id = [hasQuorum, ...origin, inheritedStampMs, inheritedTermMs].join(' ')
     const earlier = terms.get(id)
     if (earlier !== undefined && compareStamps(earlier, floor) > 0) return earlier
     const stamp = hybrid.nextAbove(floor)
@@ -586,11 +630,10 @@ export class Failover {
       founder: self().name,
       source,
       fork: fork ?? stamp,
-      baseStampMs: baseStampMs ?? stamp.ms,
       inheritedStampMs,
       inheritedTermMs,
     }
-    const term = { ...stamp, ...self(), hasQuorum, isProvisional, history }
+    const term = { ...stamp, ...self(), hasQuorum, history }
     terms.set(id, term)
     return term
   }
@@ -617,15 +660,5 @@ export class Failover {
 
 const BECAME_PRIMARY = 'became primary of slots that had none'
 const WAITS_FOR_COPY =
-  'slots wait for an absent member that may have their entries: start it, or end the wait with CLUSTER FAILOVER TAKEOVER'
-
-/**
- * Computes `History.baseStampMs` for a failover that uses `copy`: the time up to which the new
- * primary has the writes of earlier primaries. Returns `null` for a regular failover without a
- * copy, and the caller then uses the timestamp of the new term.
- */
-function baseStampMsOf(copy: Copy | null, isProvisional: boolean): number | null {
-  if (!isProvisional) return copy?.position.ms ?? null
-  if (copy?.isComplete !== true) return 0
-  return copy.term.isProvisional ? copy.term.history.baseStampMs : copy.position.ms
-}
+  'slots wait for absent members that may have their entries: start them, or end the wait with CLUSTER FAILOVER TAKEOVER'
+const LOST = 'no complete and current copy of these slots is left: entries or their latest writes may be lost'

@@ -117,15 +117,14 @@ export class MajorityLease {
   }
 
   /**
-   * Whether a quorum of voters currently responds to this member. If so, this member may accept
-   * writes, and its failovers count as backed by a majority. Confirmations from members that are no
-   * longer alive are ignored. The result can be true while `ClusterView` sees no majority, because
-   * the view does not count members that a scale-down is removing.
+   * Whether this member and `others` are a quorum. Only voters that currently respond count. The
+   * result can be true while `ClusterView` sees no majority, because the view does not count
+   * members that a scale-down is removing.
    */
-  hasQuorum(): boolean {
+  isQuorum(others: Iterable<string>): boolean {
     if (this.#voters === null) return false
-    const { clock, view } = this.#context
-    const votes = [...view().present()].flatMap(({ name }) => this.#confirmations.get(name) ?? [])
+    const { clock, self } = this.#context
+    const votes = [self().name, ...others].flatMap((name) => this.#confirmations.get(name) ?? [])
     return quorumUntilMs(this.#voters, votes) > clock.now()
   }
 

@@ -2,8 +2,8 @@
  * Stability: tracks for how long this member has had a majority and contact with all members, and
  * ends the precautions against a split brain when they are no longer needed.
  *
- * - Terms that have a low rank, because they were taken without a majority or while a better copy
- *   may have been absent, are raised to the regular rank.
+ * - Terms that have a low rank, because they were taken without a majority, are raised to the
+ *   regular rank.
  * - The store may forget old invalidation rules, because no absent member can lack them.
  * - A member that has been alone in the cluster for `CALM_MS` stops logging the keys that it
  *   writes, because no other member can depose it.
@@ -79,10 +79,10 @@ export class Stability {
    * Notes missing members, and lets the store forget old invalidation rules. Runs once a second.
    */
   review(nowMs: number): void {
-    const { hybrid, mayCopiesReturn, members, store, table, view } = this.#context
+    const { hybrid, members, store, table, view } = this.#context
     if (members.unreachable().length > 0) this.#noteTrouble()
     if (view().quorum() !== 'most') this.#minorityMs = nowMs
-    if (mayCopiesReturn()) this.#absenceMs = nowMs
+    if (members.unknown().length > 0 || (store.log !== null && members.isAnyAbsent())) this.#absenceMs = nowMs
     // Old invalidation rules are kept while any member is absent or out of contact, because that
     // member may not have received them yet.
     if (this.#minorityMs < nowMs && table.unowned.size === 0)
@@ -90,19 +90,13 @@ export class Stability {
   }
 
   /**
-   * Raises the rank of this member's low-ranking terms, once the reason for the low rank has been
-   * gone for `QUORUM_TERM_AFTER_MS`. There are two such reasons: the term was taken without a
-   * majority, or an absent member may have had a better copy of the slot (a provisional term).
-   * O(slots).
+   * Raises the rank of the terms that were taken without a majority, once this member has had a
+   * majority for `QUORUM_TERM_AFTER_MS`. O(slots).
    */
   raiseRanks(nowMs: number): void {
-    if (this.#parts.failover.isUnused) return
-    for (const [term, slots] of this.#context.table.primariesByTerm()) {
-      const hasQuorum = term.hasQuorum || nowMs - this.#minorityMs >= QUORUM_TERM_AFTER_MS
-      const isProvisional = term.isProvisional && nowMs - this.#absenceMs < QUORUM_TERM_AFTER_MS
-      if (hasQuorum !== term.hasQuorum || isProvisional !== term.isProvisional)
-        this.#parts.transfer.takeNewTerm(slots, { ...term, hasQuorum, isProvisional })
-    }
+    if (this.#parts.failover.isUnused || nowMs - this.#minorityMs < QUORUM_TERM_AFTER_MS) return
+    for (const [term, slots] of this.#context.table.primariesByTerm())
+      if (!term.hasQuorum) this.#parts.transfer.takeNewTerm(slots, { ...term, hasQuorum: true })
   }
 
   #noteTrouble(): void {

@@ -51,6 +51,7 @@ import {
   TRANSFER_BATCH_SLOTS,
   TRANSFER_SLOT_MS,
 } from '../options.ts'
+import type { InSyncSets } from '../replicas/in-sync-sets.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
 
@@ -79,6 +80,7 @@ export class OwnershipTransfer {
   readonly #context: Context
   readonly #replicas: Replicas
   readonly #streams: Pick<SlotStreams, 'transferred' | 'end'>
+  readonly #sets: Pick<InSyncSets, 'mayTransfer'>
   /** The members that have not yet responded to this member's offer to transfer slots to them. */
   readonly #offered = new Set<string>()
   /**
@@ -110,7 +112,13 @@ export class OwnershipTransfer {
   /** The longest time for which requests have waited for the transfer of their slot, in ms. */
   longestPauseMs = 0
 
-  constructor(context: Context, replicas: Replicas, streams: Pick<SlotStreams, 'transferred' | 'end'>) {
+  constructor(
+    context: Context,
+    replicas: Replicas,
+    streams: Pick<SlotStreams, 'transferred' | 'end'>,
+    sets: Pick<InSyncSets, 'mayTransfer'>,
+  ) {
+    this.#sets = sets
     this.#context = context
     this.#replicas = replicas
     this.#streams = streams
@@ -338,12 +346,11 @@ export class OwnershipTransfer {
     const most = Math.min(batchSlots, FIRST_BATCH_SLOTS + this.transferredTotal)
     // All slots of a batch get one new term, which inherits the flags and the history of their old
     // terms. So a batch may only contain slots whose terms agree in these.
-    const isAlike = (a: Term, b: Term): boolean =>
-      a.hasQuorum === b.hasQuorum && a.isProvisional === b.isProvisional && sameHistory(a, b)
+    const isAlike = (a: Term, b: Term): boolean => a.hasQuorum === b.hasQuorum && sameHistory(a, b)
     let like: Term | undefined
     for (const slot of rest) {
       if (slots.size === most) break
-      if (sender?.inSync(slot, nowMs) !== true) continue
+      if (sender?.inSync(slot, nowMs) !== true || !this.#sets.mayTransfer(slot, sender)) continue
       like ??= table.knownTerm(slot)
       if (isAlike(table.knownTerm(slot), like)) slots.add(slot)
     }

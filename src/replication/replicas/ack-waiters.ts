@@ -8,20 +8,29 @@
  *
  * In a failover, a complete copy is preferred over a partial one, so a write that only a partial
  * copy has would be lost. Therefore, while a slot has a responsive in-sync replica, such a replica
- * must acknowledge each write.
+ * must acknowledge each write. A store also waits until the in-sync set of the slot allows the
+ * confirmation (`in-sync-sets.ts`).
  */
 import type { Clock, Timer } from '../../lib/clock.ts'
 import type { SlotTable } from '../core/slot-table.ts'
 import { TICK_MS } from '../options.ts'
 import { ReplicaState, type ReplicationSender } from '../stream/sender.ts'
+import type { InSyncSets } from './in-sync-sets.ts'
 import type { Replicas } from './replicas.ts'
 
 export class AckWaiters {
   readonly #clock: Clock
   readonly #replicas: Pick<Replicas, 'of'>
-  readonly #table: Pick<SlotTable, 'isPrimary'>
+  readonly #table: Pick<SlotTable, 'isPrimary' | 'knownTerm'>
+  readonly #sets: Pick<InSyncSets, 'confirms' | 'listeners'>
 
-  constructor(clock: Clock, replicas: Pick<Replicas, 'of'>, table: Pick<SlotTable, 'isPrimary'>) {
+  constructor(
+    clock: Clock,
+    replicas: Pick<Replicas, 'of'>,
+    table: Pick<SlotTable, 'isPrimary' | 'knownTerm'>,
+    sets: Pick<InSyncSets, 'confirms' | 'listeners'>,
+  ) {
+    this.#sets = sets
     this.#clock = clock
     this.#replicas = replicas
     this.#table = table
@@ -46,14 +55,22 @@ export class AckWaiters {
     const open = new Set([...counted, ...complete])
     const held = new Set<ReplicationSender>()
     const cancels: (() => void)[] = []
+    const heldInSync: string[] = []
+    const term = this.#table.knownTerm(slot)
     let isVoid = false
+    let isHeld = false
     let over = false
     const finish = (confirmed: boolean): void => {
       if (over) return
       over = true
       timer.cancel()
+      this.#sets.listeners.delete(confirm)
       for (const cancel of cancels) cancel()
       done(confirmed)
+    }
+    const confirm = (): void => {
+      if (this.#sets.confirms(slot, term, heldInSync)) finish(true)
+      else if (!over) this.#sets.listeners.add(confirm)
     }
     const timer = this.#clock.after(timeoutMs, () => finish(false))
     if (open.size === 0) finish(false)
@@ -61,13 +78,16 @@ export class AckWaiters {
       const cancel = sender.onAcknowledged(slot, (arrival) => {
         open.delete(sender)
         if (arrival === 'held') held.add(sender)
+        if (arrival === 'held' && (complete.includes(sender) || sender.state(slot) === ReplicaState.InSync))
+          heldInSync.push(sender.peer.name)
         // The result `void` means that the replica is alive but lacks the write, for example
         // because it has become the slot's primary itself.
         isVoid ||= arrival === 'void' && (all || complete.includes(sender))
         const isInComplete =
           complete.some((one) => held.has(one)) || (!isVoid && !complete.some((one) => open.has(one)))
         const isEnough = all ? !isVoid && open.size === 0 : isInComplete
-        if (isEnough && counted.some((one) => held.has(one))) finish(true)
+        isHeld ||= isEnough && counted.some((one) => held.has(one))
+        if (isHeld) confirm()
         else if (open.size === 0 || (all && isVoid)) finish(false)
       })
       if (over) cancel()
@@ -131,9 +151,11 @@ export class AckWaiters {
   #spans(slots: readonly number[], behind: ReadonlySet<ReplicationSender>, nowMs: number): number[] {
     let shortest: number[] | null = null
     for (const slot of slots) {
-      const own = this.#replicas
-        .of(slot)
-        .map((sender) => (behind.has(sender) ? 0 : sender.spanMs(slot, nowMs)))
+      const current = this.#replicas.of(slot).filter((sender) => !behind.has(sender))
+      const inSync = current.filter((one) => one.state(slot) === ReplicaState.InSync).map(({ peer }) => peer.name)
+      if (!this.#sets.confirms(slot, this.#table.knownTerm(slot), inSync)) return []
+      const own = current
+        .map((sender) => sender.spanMs(slot, nowMs))
         .filter((spanMs) => spanMs > 0)
         .sort((a, b) => (a > b ? -1 : 1))
       const before: number[] = shortest ?? own

@@ -202,8 +202,6 @@ export class OwnershipWatch {
     if (!replication.isPrimary(slot)) return
     const both = `slot ${slot}: ${instance.name} begins to execute while ${other.instance.name} does`
     const { clock } = this.#cluster
-    // A returning volume takes the slot from a live primary that has only stood in for it.
-    if (this.#plan.disks && replication.term(slot)?.isProvisional === true) return
     if (this.#plan.strict.oneExecutor) {
       this.#verdict.broken(this.#plan.strict.flawless ? 'transfers keep one primary' : 'one primary per slot', both)
       return

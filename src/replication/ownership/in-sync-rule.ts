@@ -1,0 +1,96 @@
+/**
+ * The in-sync rule: decides from recorded facts whether a failover has heard enough members to lose
+ * no write, and for whom it must wait otherwise. It reads no clock. All functions are pure, and
+ * `test/model-check` explores them exhaustively for three members.
+ *
+ * The facts are the in-sync sets that primaries record (`replicas/in-sync-sets.ts`), as with the
+ * in-sync replicas of Kafka. Every confirmed write is in two copies of the set, or in its only one.
+ * A failover needs two proofs:
+ *
+ * 1. The copies that have answered have all these writes. So at most one of the set may be missing.
+ * 2. No later set exists. A set is recorded either by a majority or by all members that run, so
+ *    the members that have answered must rule out both.
+ */
+import { compareStamps } from '../../model/version.ts'
+import { compareHistories, compareTerms, sameHistory } from '../../placement/index.ts'
+import type { Copy, InSyncSet, SlotStatus } from '../core/messages.ts'
+
+/** What one member has said about the slot. */
+export interface Answer extends SlotStatus {
+  readonly name: string
+}
+
+/** The facts of a failover that are the same for all slots. */
+export interface Attendance {
+  /** The members that should exist, or may be running, and have not answered. */
+  readonly absent: readonly string[]
+  /** Whether the member has not answered, and its memory or its volume may still have copies. */
+  readonly mayReturn: (name: string) => boolean
+  readonly hasVolumes: boolean
+  /** Whether a crash must not lose a write, which only the primary syncs before it responds. */
+  readonly syncsWrites: boolean
+}
+
+export interface Verdict {
+  /** The latest in-sync set among the answers. `null` if none of them has one. */
+  readonly set: InSyncSet | null
+  /** The members that may have writes that the answers lack. Empty if waiting gains nothing. */
+  readonly awaited: readonly string[]
+  /** Whether the furthest copy among the answers has every confirmed write. */
+  readonly isWhole: boolean
+}
+
+/** `answers` may omit the members that know nothing about the slot. */
+export function judge(answers: readonly Answer[], attendance: Attendance): Verdict {
+  const { absent, hasVolumes, mayReturn, syncsWrites } = attendance
+  const witnesses = answers.filter(({ inSync }) => inSync !== null)
+  const set = witnesses.reduce<InSyncSet | null>((latest, { inSync }) => laterSet(latest, inSync as InSyncSet), null)
+  // New volumes look like a new cluster, however many of them have answered.
+  if (set === null) return { set, awaited: hasVolumes ? absent : [], isWhole: false }
+
+  const holders = answers.filter(({ name, copy }) => set.members.includes(name) && copy !== null && holds(copy, set))
+  const durable = holders.filter((one) => !syncsWrites || one.since !== 'crashed' || one.copy?.term.name === one.name)
+  const areAllHere = holders.length === set.members.length
+  const hasAllWrites = areAllHere || durable.length >= Math.max(1, set.members.length - 1)
+
+  // Without volumes, each restart forgets the sets, so the quorum of the caller must be enough.
+  const excludesMajority = !hasVolumes || 2 * witnesses.length >= set.voters
+  // A missing holder can have gone on without a majority if all these members were known to have
+  // stopped. It has certainly gone on for a moment after the other holders had left.
+  const wasWatched =
+    witnesses.some(({ since }) => since === 'running') ||
+    2 * witnesses.filter(({ since }) => since === 'crashed').length > set.voters
+  const excludesRemnant = areAllHere || (wasWatched && holders.some(({ since }) => since !== 'left'))
+
+  const isProven = hasAllWrites && excludesMajority && excludesRemnant
+  const awaited = isProven ? [] : [...new Set([...set.members, ...absent])].filter(mayReturn)
+  return { set, awaited, isWhole: hasAllWrites && awaited.length === 0 }
+}
+
+/**
+ * Orders the copies of a store. The result is positive if `a` should take over rather than `b`.
+ * Each history of a store begins with all confirmed writes of the earlier ones.
+ */
+export function compareCopies(a: Copy, b: Copy): number {
+  return (
+    Number(a.isComplete) - Number(b.isComplete) ||
+    (sameHistory(a.term, b.term) ? compareStamps(a.position, b.position) : compareTerms(a.term, b.term))
+  )
+}
+
+/**
+ * Whether a primary may confirm a write to its client under this set. `replicas` are the in-sync
+ * replicas that have acknowledged the write.
+ */
+export function mayConfirm({ members }: InSyncSet, replicas: readonly string[]): boolean {
+  return members.length === 1 || replicas.some((name) => members.includes(name))
+}
+
+/** Whether the copy is still the one that the set lists, and not an emptied or an older one. */
+function holds({ isComplete, position, term }: Copy, set: InSyncSet): boolean {
+  return isComplete && (sameHistory(term, set.term) ? compareStamps(position, set) : compareTerms(term, set.term)) >= 0
+}
+
+function laterSet(a: InSyncSet | null, b: InSyncSet): InSyncSet {
+  return a !== null && (compareHistories(a.term, b.term) || compareStamps(a, b)) >= 0 ? a : b
+}
