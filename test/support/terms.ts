@@ -9,11 +9,10 @@ export function term(name: string, ms: number, hasQuorum: boolean = true, genera
     founder: name,
     source: null,
     fork: stamp,
-    baseStampMs: stamp.ms,
     inheritedStampMs: 0,
     inheritedTermMs: 0,
   }
-  return { ...stamp, name, generation, hasQuorum, isProvisional: false, history }
+  return { ...stamp, name, generation, hasQuorum, history }
 }
 
 /** `first`, as the term of a failover whose copy has followed `source` until `forkStampMs`. */
@@ -25,7 +24,6 @@ export function forked(first: Term, source: Term, forkStampMs: number): Term {
       ...first.history,
       source: { name, generation },
       fork: { ms: forkStampMs, counter: 0 },
-      baseStampMs: forkStampMs,
     },
   }
 }

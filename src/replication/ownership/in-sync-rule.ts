@@ -49,7 +49,7 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
   if (set === null) return { set, awaited: hasVolumes ? absent : [], isWhole: false }
 
   const holders = answers.filter(({ name, copy }) => set.members.includes(name) && copy !== null && holds(copy, set))
-  const durable = holders.filter((one) => !syncsWrites || one.since !== 'crashed' || one.copy?.term.name === one.name)
+  const durable = holders.filter(({ name, copy }) => !syncsWrites || !copy?.isRestored || copy.term.name === name)
   const areAllHere = holders.length === set.members.length
   const hasAllWrites = areAllHere || durable.length >= Math.max(1, set.members.length - 1)
 

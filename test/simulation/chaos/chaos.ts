@@ -14,6 +14,7 @@ import { History } from './history/history.ts'
 import { watchLabels } from './label-watch.ts'
 import { OwnershipWatch } from './ownership-watch.ts'
 import { describePlan, planOf } from './plan.ts'
+import { restarts } from './restarts.ts'
 import { StreamWatch } from './stream-watch.ts'
 import { Timeline } from './timeline.ts'
 import { Trace } from './trace.ts'
@@ -55,6 +56,8 @@ export interface RunOptions {
   readonly endsEarly?: boolean
 }
 
+/** One of 23 seeds runs `restarts.ts` instead of its plan. */
+const [RESTART_SEED, RESTART_SEEDS] = [13, 23]
 const QUIET_MS = 1500
 const FILL_MS = 60_000
 const AFTER_HEAL_MS = 2000
@@ -72,7 +75,7 @@ const RELEASE_MS = 15_000
 /** Runs one seed. Violations and failed assertions are part of the outcome and are not thrown. */
 export function chaos(seed: number, options: RunOptions = {}): Outcome {
   try {
-    return runSeed(seed, options)
+    return seed % RESTART_SEEDS === RESTART_SEED ? restarts(seed, options.print) : runSeed(seed, options)
   } catch (error) {
     if (!(error instanceof AssertionError)) throw error
     // The member would have crashed, and its state is undefined, so the run ends here.

@@ -14,7 +14,6 @@ const ONCE: ReadonlyMap<number, string> = new Map([
     'a transferred minority term lost against an earlier quorum term, and each member took the other for the owner',
   ],
   [2604, 'an isolated member did not count the successor of a deleted pod, and took itself for one of two'],
-  [10731, 'a volume with a provisional term deposed the successor that had all its writes'],
   [10979, 'gossip about live members kept the write log from being trimmed, and a later partition evicted old keys'],
   [32015, 'a replica kept an earlier quorum term of a live member, which then deposed its own successor'],
   [40777, 'a majority lease lapsed during a scale-up, between the lock and the commit of a transaction'],
