@@ -756,6 +756,8 @@ export interface MonitorResponse {
   readonly stalled: readonly string[];
   /** The caller's own samples, which it regains after a restart. Sent only if `after_step` is 0. */
   readonly yours: readonly Sample[];
+  /** The absent members for whose data some slots wait. */
+  readonly awaited: readonly string[];
 }
 
 export interface Sample {
@@ -5556,6 +5558,7 @@ function createBaseMonitorResponse(): MonitorResponse {
     projection: undefined,
     stalled: [],
     yours: [],
+    awaited: [],
   };
 }
 
@@ -5584,6 +5587,9 @@ export const MonitorResponse: MessageFns<MonitorResponse> = {
     }
     for (const v of message.yours) {
       Sample.encode(v!, writer.uint32(66).fork()).join();
+    }
+    for (const v of message.awaited) {
+      writer.uint32(74).string(v!);
     }
     return writer;
   },
@@ -5663,6 +5669,14 @@ export const MonitorResponse: MessageFns<MonitorResponse> = {
             }
 
             message.yours.push(Sample.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.awaited.push(reader.string());
             continue;
           }
         }

@@ -100,9 +100,10 @@ export function compareTerms(a: Term | null, b: Term | null): number {
 }
 
 /**
- * Compares the ranks of two terms, and returns a positive number if `a` ranks higher. A quorum term ranks by the start of its history,
- * and then by its own timestamp. A minority term ranks directly below the last quorum term that its
- * data comes from, and thus above all quorum terms before that one.
+ * Compares the ranks of two terms, and returns a positive number if `a` ranks higher. A quorum term
+ * ranks by the start of its history, and then by its own timestamp. A minority term ranks directly
+ * below the last quorum term that its data comes from, and thus above all quorum terms before that
+ * one.
  */
 export function compareRanks(a: Term, b: Term): number {
   return (

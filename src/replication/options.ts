@@ -327,8 +327,8 @@ export const MAX_LEAVING_BACKLOG_BYTES = 16 * 1024 * 1024
  */
 export const YIELD_TO_BETTER_COPY_MS = 500
 /**
- * If no member has a copy of a slot, the preference order decides which one starts it empty. If that
- * member has not done so within this time, the next one does.
+ * If no member has a copy of a slot, the preference order decides which one starts it empty. If
+ * that member has not done so within this time, the next one does.
  */
 export const CANDIDATE_TIMEOUT_MS = 10_000
 /**
@@ -356,8 +356,8 @@ export const MAX_ROUND_MS = 10_000
  */
 export const VOTE_MS = 400
 /**
- * In a cache's failover, a copy of a slot counts as up to date if it lags at most this far behind the most
- * advanced copy. Must be above the heartbeat interval `QUIET_BEAT_MS`. Must also be below
+ * In a cache's failover, a copy of a slot counts as up to date if it lags at most this far behind
+ * the most advanced copy. Must be above the heartbeat interval `QUIET_BEAT_MS`. Must also be below
  * `SILENT_MS`, after which a substitute acknowledges writes in place of a silent replica. Higher: a
  * crash loses more writes.
  */
@@ -368,9 +368,9 @@ export const CURRENT_MS = 1500
  */
 export const RECORD_COPIES_MS = 5000
 /**
- * In a cache's failover, a copy that was loaded from disk counts as up to date if it lags at most this far
- * behind. The limit is higher than `CURRENT_MS`, because the position on disk can be older than the
- * data by `RECORD_COPIES_MS` plus the time of an fsync.
+ * In a cache's failover, a copy that was loaded from disk counts as up to date if it lags at most
+ * this far behind. The limit is higher than `CURRENT_MS`, because the position on disk can be older
+ * than the data by `RECORD_COPIES_MS` plus the time of an fsync.
  */
 export const CURRENT_ON_DISK_MS: number = CURRENT_MS + RECORD_COPIES_MS + 2000
 /**

@@ -106,8 +106,8 @@ export class Replication {
         isGone: (name, generation) => options.members.isGone(name, generation),
         routesChanged: () => {
           this.#ownersChanged = true
-          // The slot table has adopted a new term, so the slot may need a failover. The term may name
-          // a process that has already ended, including an earlier process of this member.
+          // The slot table has adopted a new term, so the slot may need a failover. The term may
+          // name a process that has already ended, including an earlier process of this member.
           this.#failover.markDirty()
           this.#routesSoon()
         },

@@ -227,6 +227,7 @@ export class Server {
       resizeCommand: commandFor,
       refusals: requests.refusals,
       stalled: () => node.stalledMembers,
+      awaited: () => node.awaitedMembers,
       counters: () => countersOf(node, protocolServers, top),
       slots: () => {
         const { failedOverTotal, slotsLostTotal, movedTotal } = node.stats().replication

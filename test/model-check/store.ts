@@ -10,11 +10,12 @@
  * One volume may be lost. Its member then learns the highest term again before it votes. In reality
  * it can fail to, if it reaches only a replaced primary: a known limit that needs three faults.
  */
-import type { Copy, InSyncSet, Since } from '../../src/replication/core/messages.ts'
-import { type Answer, compareCopies, judge, mayConfirm } from '../../src/replication/ownership/in-sync-rule.ts'
-import type { Term } from '../../src/placement/index.ts'
+
 import { hash } from 'node:crypto'
 import { ZERO_STAMP } from '../../src/model/version.ts'
+import type { Term } from '../../src/placement/index.ts'
+import type { Copy, InSyncSet, Since } from '../../src/replication/core/messages.ts'
+import { type Answer, compareCopies, judge, mayConfirm } from '../../src/replication/ownership/in-sync-rule.ts'
 
 /** The rules of the protocol that the model states itself. A mutant leaves one of them out. */
 export const RULES = [
@@ -61,7 +62,9 @@ interface State {
   readonly members: readonly Member[]
   histories: number
   written: number
-  /** The writes that a replica has confirmed, and those of a primary that knew it had no replica. */
+  /**
+   * The writes that a replica has confirmed, and those of a primary that knew it had no replica.
+   */
   confirmed: number
   local: number
   faults: number
@@ -72,7 +75,11 @@ interface State {
 }
 
 /** Applies one step to a copy of the state. `change` gets the copies of `involved`, started. */
-type Step = (label: string, involved: readonly Member[], change: (next: State, ...copies: [Member, ...Member[]]) => void) => void
+type Step = (
+  label: string,
+  involved: readonly Member[],
+  change: (next: State, ...copies: [Member, ...Member[]]) => void,
+) => void
 
 export interface Result {
   readonly states: number
@@ -82,19 +89,26 @@ export interface Result {
 
 export function explore(depth: number, omitted?: Rule): Result {
   const seen = new Set<string>()
-  let frontier = [['a', 'b'], ['a', 'b', 'c']].map((names) => ({ state: initial(names), path: [`a is primary with ${names}`] }))
+  let frontier = [
+    ['a', 'b'],
+    ['a', 'b', 'c'],
+  ].map((names) => ({ state: initial(names), path: [`a is primary with ${names}`] }))
   let counterexample: string[] | null = null
   for (let left = depth; left > 0; left--) {
     const level = frontier
     frontier = []
     for (const { state, path } of level) {
       const step: Step = (label, involved, change) => {
-        const next = { ...state, members: state.members.map((one) => ({ ...one, runs: one.runs || involved.includes(one) })) }
+        const next = {
+          ...state,
+          members: state.members.map((one) => ({ ...one, runs: one.runs || involved.includes(one) })),
+        }
         change(next, ...(involved.map((one) => next.members[state.members.indexOf(one)]) as [Member]))
         if (next.violation !== null) counterexample ??= [...path, label, next.violation]
         if (left === 1) return
         const known = seen.size
-        if (seen.add(hash('md5', JSON.stringify(next), 'latin1')).size > known) frontier.push({ state: next, path: [...path, label] })
+        if (seen.add(hash('md5', JSON.stringify(next), 'latin1')).size > known)
+          frontier.push({ state: next, path: [...path, label] })
       }
       for (const member of state.members) {
         failovers(state, member, step, omitted)
@@ -113,9 +127,29 @@ function initial(names: readonly string[]): State {
   const members = ['a', 'b', 'c'].map((name): Member => {
     const data = names.includes(name) ? { history: 1, primary: 'a', position: 1, writes: 0 } : null
     const set = { history: 1, position: 1, members: names }
-    return { name, runs: true, since: 'running', promised: 1, set, data, synced: data, isRestored: false, proposed: name === 'a' ? [] : null }
+    return {
+      name,
+      runs: true,
+      since: 'running',
+      promised: 1,
+      set,
+      data,
+      synced: data,
+      isRestored: false,
+      proposed: name === 'a' ? [] : null,
+    }
   })
-  return { members, histories: 1, written: 0, confirmed: 0, local: 0, faults: 0, hasLostVolume: false, leading: 1, violation: null }
+  return {
+    members,
+    histories: 1,
+    written: 0,
+    confirmed: 0,
+    local: 0,
+    faults: 0,
+    hasLostVolume: false,
+    leading: 1,
+    violation: null,
+  }
 }
 
 function stops(state: State, member: Member, step: Step): void {
@@ -141,7 +175,8 @@ function serves(state: State, member: Member, step: Step, omitted?: Rule): void 
   const followers = others.filter((other) => other.promised <= history)
   const hasSet = set?.history === history || omitted === 'a new primary records a set first'
   const open = omitted === 'a proposed set counts at once' ? [set] : [set, ...proposed]
-  const confirms = (replicas: string[]): boolean => hasSet && open.every((one) => one === null || mayConfirm(setOf(one), replicas))
+  const confirms = (replicas: string[]): boolean =>
+    hasSet && open.every((one) => one === null || mayConfirm(setOf(one), replicas))
 
   for (const other of followers) {
     for (const role of ['replica', 'substitute']) {
@@ -163,7 +198,9 @@ function serves(state: State, member: Member, step: Step, omitted?: Rule): void 
     })
   }
 
-  const haveLeft = others.every((other) => !set?.members.includes(other.name) || (!other.runs && other.since === 'left'))
+  const haveLeft = others.every(
+    (other) => !set?.members.includes(other.name) || (!other.runs && other.since === 'left'),
+  )
   if (hasSet && proposed.length === 0 && haveLeft && history === state.leading)
     step(`${name} acknowledges a write with ack=local`, [member], (next, primary) => {
       next.local |= advance(primary, 1 << next.written++)
@@ -182,16 +219,20 @@ function proposes(state: State, member: Member, step: Step, omitted?: Rule): voi
     for (const witnesses of subsets(followers)) {
       const hasQuorum = witnesses.length > 0 || (isAlone && replicas.length === 0) || omitted === 'a set needs a quorum'
       for (const verb of hasQuorum ? ['proposes', 'records'] : []) {
-        step(`${name} ${verb} ${members} at [${namesOf(witnesses)}]`, [member, ...replicas, ...witnesses], (_next, primary, ...reached) => {
-          const catchesUp = omitted !== 'proposed replicas catch up first'
-          advance(primary, 0)
-          const listing = { history, position: catchesUp ? (primary.data as Data).position : set.position, members }
-          for (const one of reached) promise(one, history)
-          if (catchesUp) for (const replica of reached.slice(0, replicas.length)) follow(replica, primary)
-          for (const one of [...reached.slice(replicas.length), ...(verb === 'records' ? [primary] : [])])
-            Object.assign(one, { set: listing, since: 'running', synced: one.data })
-          primary.proposed = verb === 'records' ? [] : [...proposed, listing]
-        })
+        step(
+          `${name} ${verb} ${members} at [${namesOf(witnesses)}]`,
+          [member, ...replicas, ...witnesses],
+          (_next, primary, ...reached) => {
+            const catchesUp = omitted !== 'proposed replicas catch up first'
+            advance(primary, 0)
+            const listing = { history, position: catchesUp ? (primary.data as Data).position : set.position, members }
+            for (const one of reached) promise(one, history)
+            if (catchesUp) for (const replica of reached.slice(0, replicas.length)) follow(replica, primary)
+            for (const one of [...reached.slice(replicas.length), ...(verb === 'records' ? [primary] : [])])
+              Object.assign(one, { set: listing, since: 'running', synced: one.data })
+            primary.proposed = verb === 'records' ? [] : [...proposed, listing]
+          },
+        )
       }
     }
   }
@@ -204,26 +245,39 @@ function failovers(state: State, member: Member, step: Step, omitted?: Rule): vo
     if (reached.length === 0 && others.some(({ runs }) => runs) && omitted !== 'a failover needs a quorum') continue
     const answers = [member, ...reached].map(answerOf)
     const absent = namesOf(others.filter((other) => !reached.includes(other)))
-    const verdict = judge(answers, { absent, mayReturn: (name) => absent.includes(name), hasVolumes: true, syncsWrites: true })
-    const own = (answers[0] as Answer).copy
-    if (verdict.awaited.length > 0 || answers.some(({ copy }) => copy !== null && (own === null || compareCopies(copy, own) > 0))) continue
-    step(`${member.name} takes over after asking [${namesOf(reached)}]`, [member, ...reached], (next, primary, ...asked) => {
-      const history = ++next.histories
-      const writes = primary.data?.writes ?? 0
-      // After two faults, a member may have gone on alone without a trace on the other volumes.
-      const lost = (next.confirmed | (next.faults <= 1 ? next.local : 0)) & ~writes
-      if (next.members.some(({ data }) => ((data?.writes ?? 0) & lost) !== 0))
-        next.violation = 'the primary lacks a write that a complete copy has'
-      else if ((lost & next.confirmed) !== 0 && verdict.isWhole) next.violation = 'a loss is not counted'
-      next.confirmed &= writes
-      next.local &= writes
-      next.leading = history
-      promise(primary, history)
-      if (omitted !== 'a ballot ends the old term') for (const one of asked) promise(one, history)
-      primary.data = primary.synced = { history, primary: primary.name, position: 0, writes }
-      primary.isRestored = false
-      primary.proposed = []
+    const verdict = judge(answers, {
+      absent,
+      mayReturn: (name) => absent.includes(name),
+      hasVolumes: true,
+      syncsWrites: true,
     })
+    const own = (answers[0] as Answer).copy
+    if (
+      verdict.awaited.length > 0 ||
+      answers.some(({ copy }) => copy !== null && (own === null || compareCopies(copy, own) > 0))
+    )
+      continue
+    step(
+      `${member.name} takes over after asking [${namesOf(reached)}]`,
+      [member, ...reached],
+      (next, primary, ...asked) => {
+        const history = ++next.histories
+        const writes = primary.data?.writes ?? 0
+        // After two faults, a member may have gone on alone without a trace on the other volumes.
+        const lost = (next.confirmed | (next.faults <= 1 ? next.local : 0)) & ~writes
+        if (next.members.some(({ data }) => ((data?.writes ?? 0) & lost) !== 0))
+          next.violation = 'the primary lacks a write that a complete copy has'
+        else if ((lost & next.confirmed) !== 0 && verdict.isWhole) next.violation = 'a loss is not counted'
+        next.confirmed &= writes
+        next.local &= writes
+        next.leading = history
+        promise(primary, history)
+        if (omitted !== 'a ballot ends the old term') for (const one of asked) promise(one, history)
+        primary.data = primary.synced = { history, primary: primary.name, position: 0, writes }
+        primary.isRestored = false
+        primary.proposed = []
+      },
+    )
   }
 }
 
@@ -258,7 +312,15 @@ function setOf({ history, position, members }: Listing): InSyncSet {
 }
 
 function termOf(ms: number, name: string): Term {
-  const history = { ms, counter: 0, founder: '', source: null, fork: ZERO_STAMP, inheritedStampMs: 0, inheritedTermMs: 0 }
+  const history = {
+    ms,
+    counter: 0,
+    founder: '',
+    source: null,
+    fork: ZERO_STAMP,
+    inheritedStampMs: 0,
+    inheritedTermMs: 0,
+  }
   return { ms, counter: 0, name, generation: 1, hasQuorum: true, history }
 }
 

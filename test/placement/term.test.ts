@@ -29,8 +29,6 @@ const hasQuorum = (ms: number, counter: number, name: string, generation: number
 /** Ascending. */
 const LADDER: readonly (Term | null)[] = [
   null,
-  { ...minority(9, 0, 'a'), isProvisional: true },
-  { ...hasQuorum(7, 0, 'a'), isProvisional: true },
   minority(0, 0, 'a'),
   minority(5, 0, 'a'),
   minority(5, 0, 'b'),
@@ -51,7 +49,6 @@ const terms: fc.Arbitrary<Term> = fc.record(
     name: fc.constantFrom('a', 'b', 'ü'.repeat(127)),
     generation: fc.constantFrom(0, 1, 2 ** 48 - 1),
     hasQuorum: fc.boolean(),
-    isProvisional: fc.boolean(),
     history: fc.constant(forked(term('founder', 9), term('source', 1, true, 5), 7).history),
   },
   { noNullPrototype: true },
@@ -150,7 +147,6 @@ test('a repeated term is the same object, and another one is not', () => {
     { ...own, counter: 4 },
     { ...own, generation: 2 },
     { ...own, hasQuorum: false },
-    { ...own, isProvisional: true },
     { ...own, history: term('jackdaw-0', 5).history },
     { ...own, name: 'jackdaw-2' },
     { ...own, from: { name: 'jackdaw-0', generation: 1 } },

@@ -60,8 +60,17 @@ export const ALL_LIVE: Members = {
   unknown: () => [],
   unreachable: () => [],
   isAnyAbsent: () => false,
+  isScaledDown: () => false,
   isStandalone: () => false,
   voters: () => ({ mayRun: new Map(), isLoaded: true }),
+}
+
+/** The in-sync sets of a cache without volumes, which keeps none. */
+export const NO_SETS = {
+  confirms: () => true,
+  lists: () => false,
+  mayTransfer: () => true,
+  listeners: new Set<() => void>(),
 }
 
 /** The context of a member in a healthy cluster. `given` replaces parts of it. */
@@ -87,7 +96,6 @@ export function contextOf(
     tablePublished: () => {},
     replicaDropped: () => {},
     conflicted: () => {},
-    mayCopiesReturn: () => false,
     ...given,
   }
   return { discards: new Discards(context), ...context }

@@ -21,7 +21,18 @@ import { ReplicaState, ReplicationSender } from '../../src/replication/stream/se
 import { SlotStreams } from '../../src/replication/stream/slot-streams.ts'
 import { UnassignedCopies } from '../../src/replication/unassigned-copies.ts'
 import { FakeClock } from '../support/fake-clock.ts'
-import { contextOf, entry, FakeLink, FakeNetwork, IGNORED_EVENTS, newStore, newTable, peer, term } from './fakes.ts'
+import {
+  contextOf,
+  entry,
+  FakeLink,
+  FakeNetwork,
+  IGNORED_EVENTS,
+  NO_SETS,
+  newStore,
+  newTable,
+  peer,
+  term,
+} from './fakes.ts'
 
 export const KEY = 'k'
 export const SLOT = slotOf(Buffer.from(KEY))
@@ -64,12 +75,12 @@ export class Scene {
     const replicas = new Replicas(context, evictions)
     const streams = new SlotStreams(context)
     const pressure = new MemoryPressure(context, streams, evictions)
-    const transfer = new OwnershipTransfer(context, replicas, streams)
+    const transfer = new OwnershipTransfer(context, replicas, streams, NO_SETS)
     const rules = { invalidate: () => {} }
     const isClaimed = (): boolean => this.isClaimed
     this.streams = streams
-    const ackWaiters = new AckWaiters(this.clock, replicas, this.table)
-    this.unassigned = new UnassignedCopies(context, { streams, replicas, ackWaiters, isClaimed })
+    const ackWaiters = new AckWaiters(this.clock, replicas, this.table, NO_SETS)
+    this.unassigned = new UnassignedCopies(context, { streams, replicas, sets: NO_SETS, ackWaiters, isClaimed })
     // The tests call `review` themselves.
     const unassigned = { reviewSoon: () => {} }
     const parts = { replicas, streams, pressure, transfer, unassigned, rules, isClaimed }

@@ -1,12 +1,12 @@
 /**
- * The complete copies of a slot are absent, and the other members have none or a partial one. Keys
- * that may be evicted start empty. Protected keys return with their copy, and with
- * `partition=refuse` the slot waits for it.
+ * The complete copies of a slot are absent, and the other members have none or a partial one. In a
+ * cache, the slot starts empty. In a store, it waits for a copy of its in-sync set.
  */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode } from '../../src/cache/operation.ts'
+import { CallKind } from '../../src/generated/peer.ts'
 import type { NodeOptions } from '../../src/node/node.ts'
 import type { Instance } from '../support/cluster.ts'
 import { setOf } from '../support/operations.ts'
@@ -14,8 +14,7 @@ import { keysOf, partOf, Scene, tagWhere } from '../support/scene.ts'
 
 const test = suite('simulation: complete copies')
 
-const PROTECTED = { evictionPolicy: 'noeviction' } as const
-const SAFEST = { ...PROTECTED, partition: 'refuse' } as const
+const SAFEST = { evictionPolicy: 'noeviction', partition: 'refuse' } as const
 
 /** Five members. `keys` are in one slot, which only `primary` and `replica` have. */
 function five(node: Partial<NodeOptions>, volumes?: 'with volumes') {
@@ -28,68 +27,45 @@ function five(node: Partial<NodeOptions>, volumes?: 'with volumes') {
   return { scene, primary, replica, others, other: others[0], keys, added: `${tag}added` }
 }
 
-test('if keys may be evicted, the empty slot of the majority replaces complete copies', () => {
-  const { scene, primary, replica, other, keys, added } = five({})
-  scene.cutOff([primary, replica])
-  scene.setAll(other, [added], 'new')
-  scene.heal()
-  assert.equal([scene.read(other, keys), scene.read(other, [added])], [['missing'], ['new']])
-  scene.close()
-})
-
-for (const evictionPolicy of ['noeviction', 'volatile-lru'] as const) {
-  test(`an empty slot loses against a complete copy that returns from a partition (${evictionPolicy})`, () => {
+for (const evictionPolicy of ['allkeys-lhd', 'noeviction'] as const) {
+  test(`in a cache, the empty slot of the majority replaces complete copies (${evictionPolicy})`, () => {
     const { scene, primary, replica, other, keys, added } = five({ evictionPolicy })
-    // Longer than the members stay on the ring.
-    scene.cutOff([primary, replica], 50_000)
-    assert.equal(scene.read(other, keys), ['missing'])
+    scene.cutOff([primary, replica])
     scene.setAll(other, [added], 'new')
     scene.heal()
-    assert.equal([scene.read(other, keys), scene.read(other, [added])], [['old'], ['missing']])
-    assert.is(scene.total('droppedWritesTotal'), 1)
+    assert.equal([scene.read(other, keys), scene.read(other, [added])], [['missing'], ['new']])
     scene.close()
   })
 }
 
-test('an empty slot loses against a complete replica that returns from a partition without its primary', () => {
-  const { scene, primary, replica, other, keys, added } = five(PROTECTED)
-  scene.kill(primary.name)
-  scene.cutOff([replica])
-  scene.setAll(other, [added], 'new')
-  scene.heal()
-  assert.equal(scene.read(other, keys), ['old'])
-  scene.close()
-})
-
-for (const returns of ['both volumes', 'one volume']) {
-  test(`an empty slot loses against a complete copy that returns with ${returns}`, () => {
-    const { scene, primary, replica, other, keys, added } = five(PROTECTED, 'with volumes')
-    scene.kill(primary.name)
-    scene.kill(replica.name)
-    scene.clock.advance(40_000)
-    scene.setAll(other, [added], 'new')
-    scene.start(replica.name)
-    if (returns === 'one volume') scene.clock.advance(40_000)
-    scene.start(primary.name)
-    scene.heal()
-    assert.equal([scene.read(other, keys), scene.read(other, [added])], [['old'], ['missing']])
-    scene.close()
-  })
-}
-
-for (const node of [PROTECTED, SAFEST]) {
-  test(`the partial copy of a substitute loses against a complete one that returns (${JSON.stringify(node)})`, () => {
-    const { scene, primary, replica, other, keys, added } = five(node)
+for (const volumes of ['with volumes', undefined] as const) {
+  test(`a replica that has missed a confirmed write waits for its primary (${volumes ?? 'in memory'})`, () => {
+    const { scene, primary, replica, other, keys, added } = five({ partition: 'refuse' }, volumes)
     scene.cutOff([replica], 8000)
     scene.write(primary, [setOf(added, 'new', { ack: AckMode.Replica })])
+    scene.clock.advance(1500)
     scene.kill(primary.name)
-    scene.clock.advance(15_000)
-    assert.equal(scene.read(other, keys), [node === SAFEST ? 'TRY_AGAIN' : 'missing'])
+    scene.network.joinAll()
+    scene.clock.advance(40_000)
+    assert.equal([scene.read(other, keys), other.node.awaitedMembers], [['TRY_AGAIN'], [primary.name]])
+    scene.start(primary.name)
     scene.heal()
-    assert.equal(scene.read(other, keys), ['old'])
+    // Without its volume, the primary returns empty. The old copy is then the last resort.
+    const found = [scene.read(other, keys), scene.read(other, [added]), scene.total('slotsLostTotal') > 0]
+    assert.equal(found, volumes === undefined ? [['old'], ['missing'], true] : [['old'], ['new'], false])
     scene.close()
   })
 }
+
+test('a substitute confirms no write before a quorum knows that the replica is not in sync', () => {
+  const { scene, primary, replica, added } = five(SAFEST)
+  const { calls } = primary.node
+  const call = calls.call.bind(calls)
+  calls.call = (name, kind, ...rest) => (kind === CallKind.RECORD_IN_SYNC ? undefined : call(name, kind, ...rest))
+  scene.cutOff([replica], 8000)
+  assert.is(scene.send(primary, [setOf(added, 'new', { ack: AckMode.Replica })])[0]?.state, 'NOT_CONFIRMED')
+  scene.close()
+})
 
 for (const from of ['a partition', 'a volume']) {
   test(`with refuse, a slot waits for a complete copy that can return from ${from}, and the other slots serve`, () => {

@@ -1,7 +1,7 @@
 /**
  * Members restart with their disks, after power cuts: alone, together, late, and with old or empty
- * volumes. No deleted or replaced value returns. A synced write is lost only if its key may be
- * evicted, and its slot was served without it. `SEEDS=100` runs more seeds than usual.
+ * volumes. No deleted or replaced value returns. A synced write is lost only in a cache,
+ * if its slot was served without it. `SEEDS=100` runs more seeds than usual.
  */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
@@ -20,7 +20,8 @@ const KEYS = 300
 const LONG_MS = 45_000
 const SYNCED_MS = 1500
 const FULL = { maxMemoryBytes: 640 * 1024 }
-const PROTECTED = { evictionPolicy: 'noeviction' } as const
+const MAX_ABSENCE_MS = 30_000
+const STORE = { partition: 'refuse' } as const
 
 interface Options extends Partial<ClusterOptions> {
   /** Some slots are served while their copies are absent, and keep that history. */
@@ -36,7 +37,7 @@ class Scene {
   #rounds = 0
 
   constructor(seed: number, options: Partial<ClusterOptions>) {
-    this.run = cluster({ nodes: 3, seed, ...options })
+    this.run = cluster({ nodes: 3, seed, ...options, node: { maxAbsenceMs: MAX_ABSENCE_MS, ...options.node } })
     this.disks = new Disks(seed)
     this.run.watcher = this.disks
     const nameOf = (i: number): string => this.run.platform.nameOf((seed + i) % 3)
@@ -100,6 +101,12 @@ class Scene {
   start(...names: string[]): void {
     for (const name of names) this.run.start(name)
     this.settle()
+  }
+
+  /** Starts members of a store that must wait for others. */
+  startEarly(...names: string[]): void {
+    for (const name of names) this.run.start(name)
+    this.run.clock.advance(LONG_MS)
   }
 
   settle(): void {
@@ -170,30 +177,30 @@ scenario('two of three members lose power, and bring no replaced value back', { 
 })
 
 scenario(
-  'two of three members lose power, and bring back the slots that the third had lost',
-  { node: PROTECTED },
+  'two of three members lose power, and bring back the slots for which the third has waited',
+  { node: STORE },
   (scene, a, b) => {
     scene.kill(a, b)
-    scene.settle()
+    scene.age()
     scene.start(a, b)
   },
 )
 
-scenario('without replicas, a member brings back its slots', { replicas: 0, node: PROTECTED }, (scene, a) => {
+scenario('without replicas, a member brings back its slots', { replicas: 0, node: STORE }, (scene, a) => {
   scene.kill(a)
-  scene.settle()
+  scene.age()
   scene.start(a)
 })
 
 scenario(
   'a late member brings back its slots after a restart with clocks that are an hour ahead',
-  { replicas: 0, node: PROTECTED },
+  { replicas: 0, node: STORE },
   (scene, a, b, c) => {
     scene.kill(a)
-    scene.settle()
+    scene.age()
     scene.kill(b, c)
     for (const name of [a, b, c]) scene.run.setWallOffset(name, 3_600_000)
-    scene.start(b, c)
+    scene.startEarly(b, c)
     scene.start(a)
   },
 )
@@ -231,12 +238,12 @@ scenario(
 
 scenario(
   'an old invalidation of other keys does not discard the entries of a late member',
-  { replicas: 0, node: PROTECTED },
+  { replicas: 0, node: STORE },
   (scene, a, b, c) => {
     scene.invalidateOthers()
     scene.kill(a, b, c)
     scene.run.clock.advance(LONG_MS)
-    scene.start(a, b)
+    scene.startEarly(a, b)
     scene.start(c)
   },
 )
@@ -248,12 +255,12 @@ scenario('members that restart without the third use the features that they used
 })
 
 scenario(
-  'a member with an empty volume that starts first removes no protected key',
-  { node: PROTECTED },
+  'a member with an empty volume that starts first removes no key of a store',
+  { node: STORE },
   (scene, a, b, c) => {
     scene.kill(a, b, c)
     scene.disks.volumes.delete(a)
-    scene.start(a)
+    scene.startEarly(a)
     scene.start(b, c)
   },
 )

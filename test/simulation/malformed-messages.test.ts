@@ -192,7 +192,7 @@ function rareMessages(instance: Instance): [number, Buffer][] {
     inheritedStampMs: 0,
     inheritedTermMs: 0,
   }
-  const term = { ...stamp, name: 'stranger', generation: 1, hasQuorum: true, isProvisional: false, history }
+  const term = { ...stamp, name: 'stranger', generation: 1, hasQuorum: true, history }
   const parts = [...slots].map((slot) => ({ slot, forkStampMs: 0, keys: [Buffer.from(`key-${slot}`)], isAll: false }))
   return [
     [CallKind.TRANSFER_OFFER, messages.encodeSlotSet(slots)],

@@ -8,6 +8,7 @@ import * as assert from 'uvu/assert'
 import type { CacheError } from '../../src/model/errors.ts'
 import { CALM_MS, SHARED_AFTER_MS } from '../../src/replication/options.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
+import { keysOf, partOf } from '../support/scene.ts'
 
 const test = suite('simulation: the smaller side of a partition')
 
@@ -68,6 +69,8 @@ for (const seed of [1, 2]) {
     run.clock.advance(CALM_MS + SHARED_AFTER_MS)
     const minority = [run.instance(`jackdaw-${seed % 5}`), run.instance(`jackdaw-${(seed + 2) % 5}`)]
     const majority = all.filter((instance) => !minority.includes(instance))
+    // A slot whose copies are both in the minority waits for them.
+    const waiting = keysOf('key-', KEYS).filter((key) => minority.every((one) => partOf(one, key) !== 'none')).length
     partitionOff(run, minority)
     run.clock.advance(SETTLED_MS)
     // After the grace period, the other members are off the ring but still count for the majority.
@@ -83,10 +86,22 @@ for (const seed of [1, 2]) {
       assert.ok((read.get('before') ?? 0) > KEYS, 'reads are still served')
       if (round === 'early') run.clock.advance(40_000)
     }
-    assert.equal(writeAll(run, majority, 'during'), new Map([['', 3 * KEYS]]))
+    assert.equal(
+      writeAll(run, majority, 'during'),
+      new Map([
+        ['', 3 * (KEYS - waiting)],
+        ['TRY_AGAIN', 3 * waiting],
+      ]),
+    )
     run.network.joinAll()
     run.untilAgreed(60_000)
-    assert.equal(readAll(run, all), new Map([['during', 5 * KEYS]]))
+    assert.equal(
+      readAll(run, all),
+      new Map([
+        ['during', 5 * (KEYS - waiting)],
+        ['before', 5 * waiting],
+      ]),
+    )
     assert.equal(writeAll(run, minority, 'after'), new Map([['', 2 * KEYS]]))
     run.close()
   })

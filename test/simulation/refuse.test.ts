@@ -148,6 +148,8 @@ test('a minority does not become a majority by scaling down while the others sti
   run.clock.advance(15_000)
   scale(run, 3)
   run.runUntil(() => run.instances.size === 3, 60_000, 'two members to stop')
+  // The new majority would wait for the copies of the third member.
+  run.instance('jackdaw-0').node.cache.topology.forceFailover()
   run.clock.advance(15_000)
   assert.equal(
     [results(run, run.instance('jackdaw-0')), results(run, run.instance('jackdaw-2'))],

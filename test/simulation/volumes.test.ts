@@ -16,7 +16,7 @@ const test = suite('simulation: volumes')
 const [A, B, C] = ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']
 const [KEPT, CHANGED, DELETED] = [keysOf('kept-', 100), keysOf('changed-', 100), keysOf('deleted-', 100)]
 const SYNCED_MS = 1500
-/** Longer than a member waits for others at its start. */
+/** Longer than `startWaitMs`. */
 const WAITED_MS = 40_000
 
 function filled(node: Partial<NodeOptions>, nodes: number = 3): Scene {
@@ -48,19 +48,9 @@ function assertNothingLost(scene: Scene): void {
   scene.close()
 }
 
-for (const evictionPolicy of ['allkeys-lhd', 'noeviction'] as const) {
+for (const partition of ['serve', 'refuse'] as const) {
   const scenario = (name: string, play: (scene: Scene) => void, nodes: number = 3): void =>
-    test(`${name} (${evictionPolicy})`, () => play(filled({ evictionPolicy }, nodes)))
-
-  /** The current volumes have come late. If keys may be evicted, the slots have started empty. */
-  const assertReturned = (scene: Scene): void => {
-    if (evictionPolicy === 'noeviction') assertNothingLost(scene)
-    else {
-      scene.untilAgreed()
-      assert.not(hasOldValues(scene))
-      scene.close()
-    }
-  }
+    test(`${name} (${partition})`, () => play(filled({ partition }, nodes)))
 
   scenario('a planned stop of all members at once loses nothing', (scene) => {
     change(scene)
@@ -143,7 +133,7 @@ for (const evictionPolicy of ['allkeys-lhd', 'noeviction'] as const) {
         assert.not(hasOldValues(scene), `after ${ms} ms`)
       }
       start(scene, C)
-      assertReturned(scene)
+      assertNothingLost(scene)
     })
   }
 
@@ -157,7 +147,7 @@ for (const evictionPolicy of ['allkeys-lhd', 'noeviction'] as const) {
     scene.clock.advance(WAITED_MS)
     assert.not(hasOldValues(scene))
     start(scene, B, C)
-    assertReturned(scene)
+    assertNothingLost(scene)
   })
 }
 

@@ -17,6 +17,7 @@ export type Tier = (typeof TIERS)[number]
 const SLOW = [
   'test/simulation/mutants',
   'test/simulation/chaos',
+  'test/model-check/',
   'test/namespaces/',
   'test/integration/',
   'test/simulation/',

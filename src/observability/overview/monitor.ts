@@ -67,6 +67,7 @@ export interface MonitorParts {
    * wrong MTU, which makes the network drop large packets.
    */
   readonly stalled: () => readonly string[]
+  readonly awaited: () => readonly string[]
   readonly refusals: Pick<RefusalLog, 'unexpected'>
 }
 
@@ -172,6 +173,7 @@ export class Monitor {
       refused: this.#parts.refusals.unexpected,
       projection: this.#parts.projection(),
       stalled: this.#parts.stalled(),
+      awaited: this.#parts.awaited(),
     }
   }
 

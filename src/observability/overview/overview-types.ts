@@ -29,6 +29,8 @@ export interface MemberFigures {
    * because of a wrong MTU.
    */
   readonly stalled: readonly string[]
+  /** The absent members for whose data some slots wait. */
+  readonly awaited: readonly string[]
 }
 
 /** The state of a member in the console. `unknown`: it did not respond within a second. */

@@ -49,14 +49,15 @@ export function overviewOf(input: OverviewInput): Overview {
   const copies = running.flatMap(({ name, copies }) => copies.map((copy) => shownCopy(name, copy)))
   // Use only the figures of members that respond. The figures of the other members are outdated.
   const responding = members.filter(({ name, state }) => name === report.seenBy || !['down', 'unknown'].includes(state))
-  const stalled = [...new Set(responding.flatMap(({ name }) => figures.get(name)?.stalled ?? []))].sort()
+  const named = (list: 'stalled' | 'awaited'): string[] =>
+    [...new Set(responding.flatMap(({ name }) => figures.get(name)?.[list] ?? []))].sort()
   const isUncopied = ({ owner, copies }: SlotRange): boolean =>
     owner !== null && !copies.some(({ complete }) => complete)
   return {
     seenBy: report.seenBy,
     respPort,
     nowMs,
-    verdict: verdictOf({ members, slots, copies, replicas, stalled }),
+    verdict: verdictOf({ members, slots, copies, replicas, stalled: named('stalled'), awaited: named('awaited') }),
     members,
     slots,
     uncopied: ranges

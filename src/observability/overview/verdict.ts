@@ -18,13 +18,15 @@ export interface VerdictInput {
    * MTU.
    */
   readonly stalled: readonly string[]
+  /** The absent members for whose data some slots wait. */
+  readonly awaited: readonly string[]
 }
 
 const NO_REPLICAS = 'Keys have no replicas (replicas=0). If a member fails, its keys are lost.'
 
 type Summary = Pick<Verdict, 'level' | 'title' | 'text' | 'update'>
 
-export function verdictOf({ members, slots, copies, replicas, stalled }: VerdictInput): Verdict {
+export function verdictOf({ members, slots, copies, replicas, stalled, awaited }: VerdictInput): Verdict {
   const sum = (groups: readonly SlotGroup[]): number => groups.reduce((total, group) => total + group.slots, 0)
   const live = members.filter(({ state }) => state !== 'down')
   const down = members.filter(({ state }) => state === 'down').map(({ name }) => name)
@@ -36,7 +38,7 @@ export function verdictOf({ members, slots, copies, replicas, stalled }: Verdict
   const uncopied = sum(bare)
   const facts = { total, unserved, uncopied, lost: keysOf(bare, members), down, unready, live, hasReplicas, copies }
   return {
-    ...(stalled.length > 0 ? stalledSummary(stalled) : summaryOf(facts)),
+    ...(stalled.length > 0 ? stalledSummary(stalled) : summaryOf(facts, awaited)),
     checks: [
       check(unserved === 0, 'bad', `${(total - unserved).toLocaleString('en-US')} of ${countOf(total, 'slot')} served`),
       check(
@@ -80,9 +82,15 @@ function stalledSummary(stalled: readonly string[]): Summary {
   }
 }
 
-function summaryOf(facts: Facts): Summary {
+function summaryOf(facts: Facts, awaited: readonly string[]): Summary {
   const { total, unserved, uncopied, lost, down, unready, live, hasReplicas, copies } = facts
   const no = (reason: string): Verdict['update'] => ({ mayStart: false, title: 'Do not start', reason })
+  if (unserved > 0 && awaited.length > 0) {
+    const title = `${percentOf(unserved, total)} of the keys wait for ${listOf(awaited)}.`
+    const text =
+      'An absent member may have their latest writes. Start it, or give these writes up with CLUSTER FAILOVER TAKEOVER.'
+    return { level: 'bad', title, text, update: no('keys are not served') }
+  }
   if (unserved === total) {
     const text =
       'The members look for each other, and then divide the slots. This takes a few seconds, or 30 s if a member is missing.'

@@ -106,7 +106,9 @@ export interface InSyncSet extends Stamp {
   readonly voters: number
 }
 
-/** What a member has done since it stored an in-sync set: kept running, crashed or left in order. */
+/**
+ * What a member has done since it stored an in-sync set: kept running, crashed or left in order.
+ */
 export type Since = 'running' | 'crashed' | 'left'
 
 export function encodeInSyncSets(sets: ReadonlyMap<InSyncSet, SlotSet>): Buffer {

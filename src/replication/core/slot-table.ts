@@ -58,8 +58,8 @@ export interface SlotTableEvents {
   onDeposed(slot: number, before: Term, by: Term): void
   /**
    * Called when this member learns of a failover of the slot: the new term `by` belongs to a
-   * different history of writes than the term `before`, or `before` is a ballot. The call comes before this member's role
-   * changes.
+   * different history of writes than the term `before`, or `before` is a ballot. The call comes
+   * before this member's role changes.
    */
   onHistoryChanged(slot: number, before: Term, by: Term): void
 }
@@ -297,8 +297,8 @@ export class SlotTable {
    * Handles the news that a member is primary of the slot under `term`. Returns true if `term`
    * replaces the term that was known so far.
    *
-   * In a store, the higher term always wins. In a cache, it normally does. If both terms belong to the same process, the later term wins,
-   * because the process has given up the earlier one.
+   * In a store, the higher term always wins. In a cache, it normally does. If both terms belong to
+   * the same process, the later term wins, because the process has given up the earlier one.
    *
    * Two special rules apply if one of the two primaries has ended and the other is live. A later
    * term of the live primary wins even if its rank is lower, so that the slot can be taken over. A

@@ -7,10 +7,11 @@
  * Positions are recorded every few seconds and at a stop. After a crash, the position of a copy is
  * derived from the newest entry that its replication stream had delivered.
  */
+
+import { raiseAbove } from '../../model/hybrid-clock.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { laterStamp, type Stamp } from '../../model/version.ts'
-import { raiseAbove } from '../../model/hybrid-clock.ts'
 import { ballotOf } from '../../placement/index.ts'
 import { RECORD_COPIES_MS } from '../options.ts'
 import type { InSyncSets } from '../replicas/in-sync-sets.ts'

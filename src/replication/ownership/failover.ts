@@ -32,10 +32,10 @@ import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, laterStamp, ZERO_STAMP } from '../../model/version.ts'
 import {
   ballotOf,
-  isBallot,
   compareAges,
   compareTerms,
   inheritRank,
+  isBallot,
   sameHistory,
   type Term,
 } from '../../placement/index.ts'
@@ -213,7 +213,8 @@ export class Failover {
 
   /**
    * Whether this member has a complete copy of the slot that should replace the data of the slot's
-   * current primary, because the copy's term wins over that primary's term. That happens only in a cache.
+   * current primary, because the copy's term wins over that primary's term. That happens only in a
+   * cache.
    */
   hasBetterCopy(slot: number): boolean {
     const { partition, table } = this.#context
@@ -225,7 +226,7 @@ export class Failover {
     // primary. In that case, the current primary was replaced at some point without ever learning
     // of it, so the copy wins.
     const isLater = compareAges(copy.term, term) > 0 && compareTerms(copy.term, term) > 0
-    return (!copy.isRestored && outranks(copy, term)) || (isLater && !sameHistory(copy.term, term))
+    return outranks(copy, term) || (isLater && !sameHistory(copy.term, term))
   }
 
   /**
@@ -434,8 +435,8 @@ export class Failover {
   }
 
   /**
-   * In a store, casts a ballot for each slot that has none of this process yet, and removes the slot
-   * from `takeovers`. The next round asks with these ballots. Returns whether there are any.
+   * In a store, casts a ballot for each slot that has none of this process yet, and removes the
+   * slot from `takeovers`. The next round asks with these ballots. Returns whether there are any.
    */
   #castBallots(takeovers: Map<number, Takeover>): boolean {
     const { partition, table } = this.#context
@@ -519,7 +520,8 @@ export class Failover {
   #chooseForStore(slot: number, offers: Offer[], verdict: Verdict, circumstances: Circumstances): Choice | Wait {
     const { hasVolumes, isAnyUnknown, quorum } = circumstances
     if (verdict.awaited.length > 0 && !this.#forced.has(slot)) return 'absent'
-    // A minority may start a new cluster, although it refuses writes. Any other term replaces its own.
+    // A minority may start a new cluster, although it refuses writes. Any other term replaces its
+    // own.
     const isNew = this.#context.table.term(slot) === null && !hasVolumes && isAnyUnknown
     if (quorum !== 'most' && !isNew) return 'few'
     return { offers, isLost: verdict.set !== null && !verdict.isWhole }
@@ -542,7 +544,8 @@ export class Failover {
       if (!live.some(({ copy }) => copy.isComplete)) {
         const isExpected = awaited.some((name) => !members.isScaledDown(name))
         if (hasStopped && isExpected && this.#waitedMs(slot) < maxAbsenceMs) return 'absent'
-        // An absent member of the in-sync set may have deleted keys that the volumes here still have.
+        // An absent member of the in-sync set may have deleted keys that the volumes here still
+        // have.
         if (awaited.some((name) => set?.members.includes(name))) offers = live
       }
     }

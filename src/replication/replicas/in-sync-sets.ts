@@ -106,7 +106,9 @@ export class InSyncSets {
     return this.#isSettled(slot) && this.lists(slot, to.peer.name) && this.#witness(to).stored.has(slot)
   }
 
-  /** Proposes sets for the slots whose replicas have changed, and repeats failed calls. O(slots). */
+  /**
+   * Proposes sets for the slots whose replicas have changed, and repeats failed calls. O(slots).
+   */
   review(): void {
     if (!this.#isUsed) return
     // A primary that hears nobody must not tell the others that its copy is the only one.
@@ -125,7 +127,8 @@ export class InSyncSets {
   #propose(): void {
     const { hybrid, members, self, store, table, view } = this.#context
     const voters = members.voters().mayRun.size
-    // If all members stop, the primary lists only itself. Its volume then needs no other at a start.
+    // If all members stop, the primary lists only itself. Its volume then needs no other at a
+    // start.
     const isLast = store.log !== null && [...view().present()].every(({ leaving }) => leaving)
     const endOf: RangeEnd = (from, to) => this.#rangeEnd(from, this.#replicas.rangeEnd(from, to))
     for (const [term, slots] of table.primariesByTerm()) {

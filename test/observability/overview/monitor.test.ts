@@ -33,6 +33,7 @@ function monitorOf(members: Cluster, name: string): Monitor {
     projection: () => node.store.projection(node.cache.nowMs),
     resizeCommand: () => '',
     stalled: () => node.stalledMembers,
+    awaited: () => node.awaitedMembers,
     counters: () => countersOf(node),
     slots: () => {
       const { failedOverTotal, movedTotal, slotsLostTotal } = node.stats().replication

@@ -24,6 +24,7 @@ function summary(input: Partial<VerdictInput>): readonly unknown[] {
     copies: [],
     replicas: 1,
     stalled: [],
+    awaited: [],
     ...input,
   })
   return [level, title, update.mayStart, update.title]
@@ -64,7 +65,14 @@ test('slots without a primary are worse than everything else', () => {
 
 test('the number of keys at risk is that of the member with the most keys without a replica', () => {
   const slots = [group('a', 4096), group('a', 4096, 'b'), group('b', 2048), group('b', 6144, 'a')]
-  const { text } = verdictOf({ members: [member('a'), member('b')], slots, copies: [], replicas: 1, stalled: [] })
+  const { text } = verdictOf({
+    members: [member('a'), member('b')],
+    slots,
+    copies: [],
+    replicas: 1,
+    stalled: [],
+    awaited: [],
+  })
   assert.match(text, 'up to 500 keys are lost')
 })
 
@@ -75,6 +83,7 @@ test('a member that is silent or stopping is not described as one that starts', 
     copies: [],
     replicas: 1,
     stalled: [],
+    awaited: [],
   })
   assert.equal([silent.title, silent.update.title], ['b does not respond.', 'Do not start'])
   assert.not.match(silent.text, 'Every key is served')
@@ -89,6 +98,7 @@ test('with replicas=0, no verdict claims a replica', () => {
       copies: [],
       replicas: 0,
       stalled: [],
+      awaited: [],
     })
     assert.not.match(title + text, 'has a replica', state)
   }
@@ -110,6 +120,16 @@ test('a member that gets no data through is named, also after it is taken for de
     const members = [member('a'), member('b', state)]
     assert.equal(summary({ members, stalled: ['b'] }), ['bad', 'No data gets through to b.', false, 'Do not start'])
   }
+})
+
+test('slots that wait for absent members are not taken for an ordinary start', () => {
+  const slots = [{ primary: null, replicas: [], slots: 16384 }]
+  assert.equal(summary({ slots, awaited: ['b', 'c'] }), [
+    'bad',
+    '100 % of the keys wait for b and c.',
+    false,
+    'Do not start',
+  ])
 })
 
 test.run()

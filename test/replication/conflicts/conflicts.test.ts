@@ -23,26 +23,21 @@ const SECOND = forked(term('winner', FORK + 10), FIRST, FORK)
 
 interface Setting {
   readonly policy?: EvictionPolicy
-  /** The loser has been alone among this number of members. */
-  readonly members?: 2 | 3
-  readonly partition?: Context['partition']
 }
 
 class Member {
   readonly context: Context
   readonly conflicts: Conflicts
-  readonly takenBack: number[] = []
 
   constructor(name: string, clock: FakeClock, network: FakeNetwork, setting: Setting) {
-    const { policy, members = 3, partition = 'serve' } = setting
-    const ringNames = ['loser', 'winner', 'third'].slice(0, members)
+    const { policy } = setting
+    const ringNames = ['loser', 'winner', 'third']
     const present = [{ ...peer(name), leaving: false }]
     const view = new ClusterView({ ringNames, present, confirmedGone: [], replicas: 1 })
     const [store, table, calls] = [newStore(policy), newTable(), network.join(peer(name))]
-    this.context = contextOf({ self: () => peer(name), clock, calls, store, table, view: () => view, partition })
+    this.context = contextOf({ self: () => peer(name), clock, calls, store, table, view: () => view })
     this.conflicts = new Conflicts(this.context, {
       evict: (evicted) => void store.drop(evicted.key, evicted.keyStart, evicted.keyEnd, evicted),
-      takeBack: (slots) => void this.takenBack.push(...slots),
     })
     this.conflicts.tick(false)
   }
@@ -158,25 +153,6 @@ test('a member that is not primary evicts nothing, and the keys stay pending', (
   scene.loser.write('old', AFTER)
   scene.depose()
   assert.equal([scene.winner.has('old'), scene.loser.conflicts.isPending(SLOT)], [['old'], true])
-})
-
-test('only one of two halves takes a slot back, and only from an owner without writes', () => {
-  const cases: readonly (readonly [Setting, boolean, boolean])[] = [
-    [{ members: 2 }, false, true],
-    [{ members: 2 }, true, false],
-    [{ members: 3 }, false, false],
-    [{ members: 2, partition: 'refuse' }, false, false],
-  ]
-  for (const [i, [setting, hasWritten, isTakenBack]] of cases.entries()) {
-    const scene = new Scene(setting)
-    const { loser, winner } = scene
-    winner.store('old', BEFORE)
-    if (hasWritten) winner.write('own', AFTER)
-    loser.write('old', AFTER)
-    scene.depose()
-    assert.equal([loser.takenBack, winner.has('old')], isTakenBack ? [[SLOT], ['old']] : [[], []], `case ${i}`)
-    assert.not(loser.conflicts.isPending() || loser.conflicts.isClaimed(SLOT))
-  }
 })
 
 test('a late rule removes later entries of its prefix, and protected ones only while its client waits', () => {

@@ -38,7 +38,6 @@ const terms: fc.Arbitrary<Term> = fc.record(
     name: fc.constantFrom('jackdaw-0', 'jackdaw-1', ''),
     generation: fc.integer({ min: 0, max: 2 ** 48 - 1 }),
     hasQuorum: fc.boolean(),
-    isProvisional: fc.boolean(),
     history: fc.constant(term('founder', 1).history),
   },
   { noNullPrototype: true },
@@ -54,13 +53,20 @@ const copies: fc.Arbitrary<Copy> = fc.record(
   { noNullPrototype: true },
 )
 
+const SET = { ms: 8, counter: 1, term: term('a', 4), members: ['a', 'b'], voters: 3 }
+
 const statuses: fc.Arbitrary<SlotStatus> = fc.record(
-  { term: fc.option(terms), copy: fc.option(copies), seenStampMs: fc.integer({ min: 0, max: 2 ** 47 }) },
+  {
+    term: fc.option(terms),
+    copy: fc.option(copies),
+    inSync: fc.constantFrom(null, SET),
+    since: fc.constantFrom('running', 'crashed', 'left'),
+  },
   { noNullPrototype: true },
 )
 
 const COPY: Copy = { term: term('a', 4), position: { ms: 9, counter: 1 }, isComplete: true, isRestored: false }
-const STATUS: SlotStatus = { term: term('a', 5), copy: COPY, seenStampMs: 11 }
+const STATUS: SlotStatus = { term: term('a', 5), copy: COPY, inSync: SET, since: 'running' }
 
 function plain(groups: ReadonlyMap<Term, SlotSet>): unknown {
   return [...groups].map(([of, slots]) => [of, [...slots]])
@@ -156,7 +162,8 @@ test('statuses that differ in only one field are not grouped', () => {
     { ...STATUS, copy: { ...COPY, position: { ms: 10, counter: 1 } } },
     { ...STATUS, copy: { ...COPY, isComplete: false } },
     { ...STATUS, copy: { ...COPY, isRestored: true } },
-    { ...STATUS, seenStampMs: 12 },
+    { ...STATUS, inSync: null },
+    { ...STATUS, since: 'left' as const },
     { ...STATUS, term: null },
     { ...STATUS, term: term('b', 5) },
     { ...STATUS, term: term('a', 6) },

@@ -3,9 +3,12 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { slotOf } from '../../../src/model/slot.ts'
-import { ClusterView } from '../../../src/placement/index.ts'
+import { ballotOf, ClusterView } from '../../../src/placement/index.ts'
 import { Volume } from '../../../src/replication/core/volume.ts'
-import { CURRENT_ON_DISK_MS, RECORD_COPIES_MS } from '../../../src/replication/options.ts'
+import { Evictions } from '../../../src/replication/memory/evictions.ts'
+import { RECORD_COPIES_MS } from '../../../src/replication/options.ts'
+import { InSyncSets } from '../../../src/replication/replicas/in-sync-sets.ts'
+import { Replicas } from '../../../src/replication/replicas/replicas.ts'
 import { SlotStreams } from '../../../src/replication/stream/slot-streams.ts'
 import { FakeDisk } from '../../persistence/fake-disk.ts'
 import { Process } from '../../persistence/process.ts'
@@ -18,29 +21,31 @@ const SLOT = slotOf(Buffer.from('k'))
 const EMPTY_SLOT = SLOT + 1
 const TERM = term('me', EPOCH_MS)
 
-async function start(clock: FakeClock, disk: FakeDisk, others: readonly string[] = []) {
+async function start(clock: FakeClock, disk: FakeDisk, partition: 'serve' | 'refuse') {
   const process = await Process.start(clock, disk)
-  const ringNames = ['me', ...others]
+  const ringNames = ['me']
   const present = ringNames.map((name) => ({ ...peer(name), leaving: false }))
   const view = new ClusterView({ ringNames, present, confirmedGone: [], replicas: 1 })
   const [{ store }, table, calls] = [process, newTable(), new FakeNetwork(clock).join(peer('me'))]
-  const context = contextOf({ self: () => peer('me'), clock, calls, store, table, view: () => view })
+  const context = contextOf({ self: () => peer('me'), clock, calls, store, table, view: () => view, partition })
   const streams = new SlotStreams(context)
-  const volume = new Volume(context, streams)
+  const sets = new InSyncSets(context, new Replicas(context, new Evictions(context)), { isQuorum: () => true })
+  const volume = new Volume(context, streams, sets)
   volume.restore()
   const afterPowerCut = () => {
     clock.advance(2000)
-    return start(clock, disk.afterPowerCut(clock, new SeededRandom(1)))
+    return start(clock, disk.afterPowerCut(clock, new SeededRandom(1)), partition)
   }
-  return { clock, disk, process, streams, table, volume, afterPowerCut }
+  return { clock, disk, process, sets, streams, table, volume, afterPowerCut }
 }
 
 /** The primary of two slots, with one entry. */
-async function primary(others: readonly string[] = []) {
+async function primary(partition: 'serve' | 'refuse' = 'serve') {
   const clock = new FakeClock()
-  const member = await start(clock, new FakeDisk(clock), others)
+  const member = await start(clock, new FakeDisk(clock), partition)
   clock.advance(2000)
   for (const slot of [SLOT, EMPTY_SLOT]) member.table.take(slot, TERM)
+  member.sets.review()
   member.process.write('k', 'the value', clock.wallMs())
   clock.advance(2000)
   return member
@@ -51,7 +56,7 @@ test('a copy is restored with its term, also an empty one, and is as far as the 
   const ms = before.clock.wallMs()
   before.process.write('k', 'later', ms)
   const { streams, table } = await before.afterPowerCut()
-  const copy = { term: TERM, position: { ms: ms + 1, counter: 0 }, isComplete: true, isRestored: true }
+  const copy = { term: TERM, position: { ms, counter: 1 }, isComplete: true, isRestored: true }
   assert.equal([streams.copyOf(SLOT), streams.copyOf(EMPTY_SLOT), streams.copyOf(0)], [copy, copy, null])
   assert.is(table.term(SLOT), null)
 })
@@ -102,21 +107,22 @@ test('a process that learns no term does not make its volume look more recent', 
   second.clock.advance(60_000)
   second.volume.review(second.clock.now())
   const third = await second.afterPowerCut()
-  assert.ok(second.volume.seenStampMs(SLOT) > EPOCH_MS)
-  assert.equal(
-    [third.volume.seenStampMs(SLOT), third.streams.copyOf(SLOT)],
-    [second.volume.seenStampMs(SLOT), second.streams.copyOf(SLOT)],
-  )
+  assert.equal(third.volume.statusOf(SLOT), second.volume.statusOf(SLOT))
 })
 
-test('a member that stops while others stay records that the slots were used for longer', async () => {
-  for (const others of [[], ['other']]) {
-    const before = await primary(others)
-    const stoppedMs = before.clock.wallMs()
-    before.volume.onLeft()
-    const { volume } = await before.afterPowerCut()
-    assert.is(volume.seenStampMs(SLOT) - stoppedMs, others.length * 2 * CURRENT_ON_DISK_MS)
+test('the in-sync set is restored, with the way in which the process has ended', async () => {
+  for (const end of ['crashed', 'left']) {
+    const before = await primary()
+    if (end === 'left') before.volume.onLeft()
+    const { inSync, since } = (await (await before.afterPowerCut()).afterPowerCut()).volume.statusOf(SLOT)
+    assert.equal([inSync?.members, since], [['me'], end])
   }
+})
+
+test('a store follows no lower term after a restart, and knows no primary', async () => {
+  const { table } = await (await primary('refuse')).afterPowerCut()
+  assert.equal([table.term(SLOT), table.unowned.has(SLOT)], [ballotOf(TERM), true])
+  assert.not(table.adopt(SLOT, term('other', EPOCH_MS - 1)))
 })
 
 test.run()

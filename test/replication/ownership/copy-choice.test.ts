@@ -4,7 +4,8 @@ import * as assert from 'uvu/assert'
 import type { Term } from '../../../src/placement/index.ts'
 import type { Copy } from '../../../src/replication/core/messages.ts'
 import { CURRENT_MS, CURRENT_ON_DISK_MS } from '../../../src/replication/options.ts'
-import { chooseCopies, outranks } from '../../../src/replication/ownership/copy-choice.ts'
+import { currentCopies, outranks } from '../../../src/replication/ownership/copy-choice.ts'
+import { compareCopies } from '../../../src/replication/ownership/in-sync-rule.ts'
 import { forked, term, transferred } from '../../support/terms.ts'
 
 const test = suite('copy choice')
@@ -22,12 +23,14 @@ function partial(of: Term, ms: number): Copy {
   return { ...complete(of, ms), isComplete: false }
 }
 
-/** The names of the chosen copies, with `outdated` if they are not current. */
-function chosen(copies: Record<string, Copy>, known: Term | null, evictsAnyKey: boolean = true): string {
+/** The names of the current copies, best first. */
+function chosen(copies: Record<string, Copy>, known: Term | null): string {
   const all = Object.entries(copies).map(([name, copy]) => ({ name, copy }))
   const [text, reversed] = [all, all.toReversed()].map((given) => {
-    const { offers, isCurrent } = chooseCopies(given, known, evictsAnyKey, (a, b) => a < b)
-    return [...offers.map(({ name }) => name), ...(isCurrent ? [] : ['outdated'])].join(' ')
+    const offers = currentCopies(given, known).sort(
+      (a, b) => compareCopies(b.copy, a.copy) || a.name.localeCompare(b.name),
+    )
+    return offers.map(({ name }) => name).join(' ')
   })
   assert.is(reversed, text, 'the order of the responses matters')
   return text as string
@@ -45,8 +48,8 @@ test('a copy that has fallen behind is not used, and one from disk may be furthe
     [true, CURRENT_ON_DISK_MS],
   ] as const) {
     const a = { ...complete(FIRST, END_MS - mostMs), isRestored }
-    assert.is(chosen({ a, b: partial(FIRST, END_MS) }, FIRST), 'a b')
-    assert.is(chosen({ a, b: partial(FIRST, END_MS + 1) }, FIRST), 'b')
+    assert.is(chosen({ a, b: { ...partial(FIRST, END_MS), isRestored } }, FIRST), 'a b')
+    assert.is(chosen({ a, b: { ...partial(FIRST, END_MS + 1), isRestored } }, FIRST), 'b')
   }
 })
 
@@ -63,23 +66,17 @@ test('a copy of a replaced history is not used, however far it is', () => {
 })
 
 test('a history of a higher rank leads only if it went on beside the later one', () => {
-  for (const later of [
-    { ...SECOND, hasQuorum: false },
-    { ...SECOND, isProvisional: true },
-  ]) {
-    const b = complete(later, END_MS)
-    assert.is(chosen({ a: complete(FIRST, FORK_MS + CURRENT_MS), b }, later), 'b')
-    assert.is(chosen({ a: complete(FIRST, FORK_MS + CURRENT_MS + 1), b }, later), 'a')
-  }
+  const later = { ...SECOND, hasQuorum: false }
+  const b = complete(later, END_MS)
+  assert.is(chosen({ a: complete(FIRST, FORK_MS + CURRENT_MS), b }, later), 'b')
+  assert.is(chosen({ a: complete(FIRST, FORK_MS + CURRENT_MS + 1), b }, later), 'a')
   assert.not(outranks(complete(FIRST, END_MS), { ...FIRST, hasQuorum: false }), 'the same history')
 })
 
-test('if entries may not be evicted, an outdated complete copy comes before a partial one or none', () => {
-  const a = complete(FIRST, FORK_MS)
-  assert.is(chosen({ a, b: partial(SECOND, END_MS) }, SECOND, false), 'a outdated')
-  assert.is(chosen({ a }, SECOND, false), 'a outdated')
-  assert.is(chosen({ a, b: complete(SECOND, END_MS) }, SECOND, false), 'b')
-  assert.is(chosen({ b: partial(SECOND, END_MS) }, SECOND, false), 'b')
+test('a volume is not current if a live copy is further', () => {
+  const a = { ...complete(FIRST, END_MS), isRestored: true }
+  assert.is(chosen({ a, b: partial(FIRST, END_MS) }, FIRST), 'a b')
+  assert.is(chosen({ a, b: partial(FIRST, END_MS + 1) }, FIRST), 'b')
 })
 
 test.run()

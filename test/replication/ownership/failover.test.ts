@@ -8,7 +8,7 @@ import { decode } from '../../../src/lib/protobuf.ts'
 import { slotsFromProto } from '../../../src/model/proto-values.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
-import { ClusterView, compareTerms, sameHistory, type Term } from '../../../src/placement/index.ts'
+import { ClusterView, NO_GENERATION, sameHistory, type Term } from '../../../src/placement/index.ts'
 import type { Context } from '../../../src/replication/core/context.ts'
 import { type Copy, encodeSlotStatus } from '../../../src/replication/core/messages.ts'
 import { SlotTable } from '../../../src/replication/core/slot-table.ts'
@@ -18,17 +18,16 @@ import { Failover } from '../../../src/replication/ownership/failover.ts'
 import { LostSlots } from '../../../src/replication/ownership/lost-slots.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
 import { SlotStreams } from '../../../src/replication/stream/slot-streams.ts'
-import type { EvictionPolicy } from '../../../src/store/store.ts'
 import { EPOCH_MS, FakeClock } from '../../support/fake-clock.ts'
 import { forked, term } from '../../support/terms.ts'
-import { ALL_LIVE, contextOf, entry, FakeNetwork, newStore, peer } from '../fakes.ts'
+import { ALL_LIVE, contextOf, entry, FakeNetwork, peer } from '../fakes.ts'
 
 const test = suite('failover')
 
 const SLOT = slotOf(Buffer.from('k'))
 const NAMES = ['me', 'owner', 'third']
 const OWNER = term('owner', EPOCH_MS - 100_000)
-const START_WAIT_MS = 2000
+const MAX_ABSENCE_MS = 20_000
 
 function copyAt(agoMs: number, change: Partial<Copy> = {}): Copy {
   return { term: OWNER, position: { ms: EPOCH_MS - agoMs, counter: 0 }, isComplete: true, isRestored: false, ...change }
@@ -40,7 +39,9 @@ interface Setting {
   readonly third?: Copy
   /** The term that both know. `null` after a restart of all members. */
   readonly known?: Term | null
-  readonly policy?: EvictionPolicy
+  /** The members of the in-sync set that both have stored. */
+  readonly listed?: readonly string[]
+  readonly leaving?: boolean
   readonly partition?: Context['partition']
   /** The slots with that term. All others have a live owner. */
   readonly slots?: SlotSet
@@ -51,25 +52,39 @@ class Scene {
   readonly clock = new FakeClock()
   ownerIsGone = true
   mayReturn = true
+  /** The number of ballots that the third member has received. */
+  ballots = 0
   present = ['me', 'third']
   readonly lostSlots = new LostSlots()
   readonly logged: object[] = []
   readonly context: Context
   readonly failover: Failover
 
-  constructor({ own, third, known = OWNER, policy, partition = 'serve', slots = SlotSet.of([SLOT]) }: Setting) {
+  constructor({
+    own,
+    third,
+    known = OWNER,
+    listed,
+    leaving = false,
+    partition = 'serve',
+    slots = SlotSet.of([SLOT]),
+  }: Setting) {
     const { clock, lostSlots } = this
     const network = new FakeNetwork(clock)
-    const isGone = (name: string): boolean => name === 'owner' && this.ownerIsGone
+    const isGone = (name: string, generation: number): boolean =>
+      generation === NO_GENERATION || (name === 'owner' && this.ownerIsGone)
     const ignore = (): void => {}
     const events = { routesChanged: ignore, publicationChanged: ignore, onDeposed: ignore, onHistoryChanged: ignore }
-    const table = new SlotTable({ nowMs: () => 0, isGone, ...events })
+    const table = new SlotTable({ nowMs: () => 0, isGone, ...events }, partition)
+    const inSync = listed === undefined ? null : { ms: OWNER.ms, counter: 1, term: OWNER, members: listed, voters: 3 }
+    const record = { inSync, since: known === null ? 'left' : 'running' } as const
     network.join(peer('third')).handle(CallKind.SLOT_STATUS, (_from, body, respond) => {
+      this.ballots += decode(proto.SlotStatusRequest, body).ballots.length
       respond?.(
         encodeSlotStatus(slotsFromProto(decode(proto.SlotStatusRequest, body).slots), () => ({
           term: known,
           copy: third ?? null,
-          seenStampMs: EPOCH_MS,
+          ...record,
         })),
       )
     })
@@ -85,17 +100,21 @@ class Scene {
       clock,
       calls: network.join(peer('me')),
       logger: { ...SILENT, info: (fields) => this.logged.push(fields) },
-      store: newStore(policy),
       table,
       view,
       partition,
-      startWaitMs: START_WAIT_MS,
-      members: { ...ALL_LIVE, isGone, isAnyAbsent: () => this.mayReturn },
-      mayCopiesReturn: () => this.mayReturn,
+      maxAbsenceMs: MAX_ABSENCE_MS,
+      leaving: () => leaving,
+      members: {
+        ...ALL_LIVE,
+        isGone,
+        voters: () => ({ mayRun: new Map([['owner', this.mayReturn]]), isLoaded: true }),
+      },
     })
     const streams = new SlotStreams(context)
     const replicas = new Replicas(context, new Evictions(context))
-    const [volume, lease] = [{ seenStampMs: () => 0 }, { hasQuorum: () => false }]
+    const volume = { statusOf: (slot: number) => ({ term: table.term(slot), copy: streams.copyOf(slot), ...record }) }
+    const lease = { isQuorum: (others: Iterable<string>) => [...others].length > 0 }
     this.context = context
     this.failover = new Failover(context, { replicas, streams, volume, lostSlots, lease })
     const live = term('third', 1)
@@ -129,26 +148,25 @@ test('the furthest copy takes over at once, and its history forks at its positio
   const own = copyAt(10)
   const scene = new Scene({ own, third: copyAt(11) })
   assert.is(scene.after(TICK_MS), 'its copy')
-  const { hasQuorum, isProvisional, history } = scene.term
-  assert.equal([hasQuorum, isProvisional, history.source, history.fork], [true, false, peer('owner'), own.position])
+  const { hasQuorum, history } = scene.term
+  assert.equal([hasQuorum, history.source, history.fork], [true, peer('owner'), own.position])
   assert.equal([sameHistory(scene.term, OWNER), scene.lostSlots.lostTotal], [false, 0])
 })
 
-test('the candidate yields to a further copy for one turn, and the slot then counts as lost', () => {
-  const scene = new Scene({ own: copyAt(11), third: copyAt(10) })
-  assert.is(scene.after(CANDIDATE_TIMEOUT_MS - 1000), 'nothing')
-  assert.equal([scene.after(2000), scene.lostSlots.lostTotal], ['its copy', 1])
+test('no timer lets the candidate overtake a live member with a better copy', () => {
+  for (const partition of ['serve', 'refuse'] as const)
+    for (const own of [{}, { own: copyAt(11) }])
+      assert.is(new Scene({ ...own, third: copyAt(10), partition }).after(3 * CANDIDATE_TIMEOUT_MS), 'nothing')
 })
 
-test('a copy of a replaced history is discarded if entries may be evicted, and used otherwise', () => {
-  const known = forked(term('owner', EPOCH_MS - 5000), OWNER, EPOCH_MS - 6000)
-  for (const [policy, served] of [
-    ['allkeys-lru', 'an empty slot'],
-    ['noeviction', 'its copy'],
-  ] as const) {
-    const scene = new Scene({ own: copyAt(6000), known, policy })
-    assert.equal([scene.after(CANDIDATE_TIMEOUT_MS + 1000), scene.lostSlots.lostTotal], [served, 1])
-  }
+test('a stopping member starts no slot empty', () => {
+  assert.is(new Scene({ leaving: true }).after(3 * CANDIDATE_TIMEOUT_MS), 'nothing')
+  assert.is(new Scene({ leaving: true, own: copyAt(10) }).after(TICK_MS), 'its copy')
+})
+
+test('a cache discards a copy of a replaced history, and counts the slot as lost', () => {
+  const scene = new Scene({ own: copyAt(6000), known: forked(term('owner', EPOCH_MS - 5000), OWNER, EPOCH_MS - 6000) })
+  assert.equal([scene.after(CANDIDATE_TIMEOUT_MS + 1000), scene.lostSlots.lostTotal], ['an empty slot', 1])
 })
 
 test('an owner that returns during the round keeps its slot', () => {
@@ -165,69 +183,31 @@ test('a candidate without a majority waits, and takes a minority term', () => {
   assert.equal([scene.after(1000), scene.term.hasQuorum], ['its copy', false])
 })
 
-test('the term of a partial copy is provisional if entries may not be evicted and a better copy may return', () => {
-  for (const [policy, mayReturn, isProvisional] of [
-    ['noeviction', true, true],
-    ['volatile-lru', true, true],
-    ['noeviction', false, false],
-    ['allkeys-lru', true, false],
-  ] as const) {
-    const scene = Object.assign(new Scene({ own: copyAt(10, { isComplete: false }), policy }), { mayReturn })
-    assert.equal([scene.after(TICK_MS), scene.term.isProvisional], ['its copy', isProvisional], policy)
-  }
+test('in a store, a listed copy takes over after a ballot, and only with a quorum', () => {
+  const scene = new Scene({ own: copyAt(10), listed: ['me', 'owner'], partition: 'refuse' })
+  scene.present = ['me']
+  assert.equal([scene.after(2 * MINORITY_WAIT_MS), scene.term], ['nothing', OWNER])
+  scene.present = ['me', 'third']
+  assert.equal([scene.after(1000), scene.ballots, scene.lostSlots.lostTotal], ['its copy', 1, 0])
 })
 
-test('with `refuse`, such a slot waits until the better copy cannot return, or an operator ends the wait', () => {
+test('in a store, another copy waits until no listed one can return, or an operator ends the wait', () => {
   const ends = [(scene: Scene) => assert.is(scene.failover.force(), 1), (scene: Scene) => (scene.mayReturn = false)]
   for (const end of ends) {
-    const scene = new Scene({ own: copyAt(10, { isComplete: false }), policy: 'noeviction', partition: 'refuse' })
-    assert.is(scene.after(2 * CANDIDATE_TIMEOUT_MS), 'nothing')
+    const scene = new Scene({ own: copyAt(10), listed: ['owner'], partition: 'refuse' })
+    assert.equal([scene.after(2 * MAX_ABSENCE_MS), scene.failover.awaited], ['nothing', ['owner']])
     end(scene)
-    assert.equal([scene.after(1000), scene.term.isProvisional], ['its copy', false])
-  }
-  assert.is(new Scene({ own: copyAt(10), policy: 'noeviction', partition: 'refuse' }).after(TICK_MS), 'its copy')
-})
-
-test('a complete copy takes the slot from a live owner only if its term is provisional', () => {
-  for (const isProvisional of [true, false]) {
-    const known = { ...forked(term('third', EPOCH_MS - 5000), OWNER, 0), isProvisional }
-    const scene = new Scene({ own: copyAt(6000), third: copyAt(0, { term: known }), known, policy: 'noeviction' })
-    scene.mayReturn = false
-    assert.is(scene.after(1000), isProvisional ? 'its copy' : 'nothing')
+    assert.equal([scene.after(1000), scene.failover.awaited, scene.lostSlots.lostTotal], ['its copy', [], 1])
   }
 })
 
-test('a copy from a volume is served only if it is shown to be current, or all members have responded', () => {
-  const restored = (agoMs: number, policy?: EvictionPolicy): Scene =>
-    new Scene({ own: copyAt(agoMs, { isRestored: true }), known: null, ...(policy && { policy }) })
-  assert.is(restored(1000).after(TICK_MS), 'its copy')
-  assert.is(Object.assign(restored(60_000), { mayReturn: false }).after(TICK_MS), 'its copy')
-  assert.is(Object.assign(restored(1000), { present: ['me'] }).after(START_WAIT_MS + 1000), 'an empty slot')
-  const old = restored(60_000)
-  assert.equal(
-    [old.after(START_WAIT_MS - TICK_MS), old.after(CANDIDATE_TIMEOUT_MS + 2000)],
-    ['nothing', 'an empty slot'],
-  )
-  const kept = restored(60_000, 'noeviction')
-  assert.is(kept.after(2 * CANDIDATE_TIMEOUT_MS), 'nothing')
-  kept.failover.force()
-  assert.is(kept.after(1000), 'its copy')
-})
-
-test('a slot that is taken back keeps its copy under a higher term', () => {
-  const own = term('me', EPOCH_MS - 9000, false)
-  const quorum = forked(term('third', EPOCH_MS - 5000), own, EPOCH_MS - 6000)
-  const minority = (rank: Partial<Term['history']>): Term => ({
-    ...quorum,
-    hasQuorum: false,
-    history: { ...quorum.history, ...rank },
-  })
-  for (const known of [quorum, minority({}), minority({ inheritedStampMs: 7 }), minority({ inheritedTermMs: 7 })]) {
-    const scene = new Scene({ own: copyAt(0, { term: own }), known })
-    scene.failover.takeBack(SlotSet.of([SLOT]))
-    assert.is(scene.after(0), 'its copy')
-    assert.ok(compareTerms(scene.term, known) > 0, JSON.stringify(known))
-  }
+test('after a stop of all, a cache waits for the volumes of the in-sync set, and then prefers a miss', () => {
+  const restored = (...listed: string[]): Scene =>
+    new Scene({ own: copyAt(1000, { isRestored: true }), known: null, listed })
+  assert.is(restored('me').after(TICK_MS), 'its copy')
+  const old = restored('me', 'owner')
+  assert.equal([old.after(MAX_ABSENCE_MS - TICK_MS), old.failover.awaited], ['nothing', ['owner']])
+  assert.equal([old.after(CANDIDATE_TIMEOUT_MS + 2000), old.lostSlots.lostTotal], ['an empty slot', 1])
 })
 
 test('many slots are taken over several turns, under one term and with one line in the log', () => {

@@ -23,7 +23,18 @@ import { type ReceiverEvents, ReplicationReceiver } from '../../../src/replicati
 import { UNLIMITED } from '../../../src/replication/stream/replica-memory.ts'
 import { SlotStreams } from '../../../src/replication/stream/slot-streams.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { contextOf, entry, type FakeCalls, FakeLink, FakeNetwork, newStore, newTable, peer, term } from '../fakes.ts'
+import {
+  contextOf,
+  entry,
+  type FakeCalls,
+  FakeLink,
+  FakeNetwork,
+  NO_SETS,
+  newStore,
+  newTable,
+  peer,
+  term,
+} from '../fakes.ts'
 
 const test = suite('ownership transfer')
 
@@ -73,7 +84,7 @@ class Member {
       leaving: () => this.leaving,
     })
     this.replicas = new Replicas(context, new Evictions(context))
-    this.transfer = new OwnershipTransfer(context, this.replicas, new SlotStreams(context))
+    this.transfer = new OwnershipTransfer(context, this.replicas, new SlotStreams(context), NO_SETS)
   }
 
   tick(): void {
@@ -702,14 +713,14 @@ test('locked slots are transferred after their locks have ended', () => {
 
 test('a transfer keeps the history and the rank of each slot', () => {
   const { ms } = new HybridClock(new FakeClock()).next()
-  const terms = [term('a', ms), term('a', ms - 1), { ...term('a', ms), isProvisional: true }]
+  const terms = [term('a', ms), term('a', ms - 1), { ...term('a', ms), hasQuorum: false }]
   const scene = new Scene()
   for (const [i, before] of terms.entries()) scene.owning(OF_A.slice(i, i + 1), before)
   scene.leave()
   scene.clock.advance(1000)
   for (const [i, before] of terms.entries()) {
     const after = scene.b.table.knownTerm(OF_A[i] as number)
-    assert.equal([after.name, sameHistory(after, before), after.isProvisional], ['b', true, before.isProvisional])
+    assert.equal([after.name, sameHistory(after, before), after.hasQuorum], ['b', true, before.hasQuorum])
   }
 })
 

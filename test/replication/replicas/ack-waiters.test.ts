@@ -12,7 +12,7 @@ import { AckWaiters } from '../../../src/replication/replicas/ack-waiters.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
 import { ReplicaState, ReplicationSender } from '../../../src/replication/stream/sender.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { bringTo, entry, FakeLink, IGNORED_EVENTS, peer, Recorder } from '../fakes.ts'
+import { bringTo, entry, FakeLink, IGNORED_EVENTS, NO_SETS, peer, Recorder, term } from '../fakes.ts'
 
 const test = suite('ack waiters')
 
@@ -101,7 +101,8 @@ class Primary {
   readonly ackWaiters = new AckWaiters(
     this.clock,
     { of: (slot) => this.of(slot).map(({ sender }) => sender) },
-    { isPrimary: () => this.isPrimary },
+    { isPrimary: () => this.isPrimary, knownTerm: () => term('me', 1) },
+    NO_SETS,
   )
 
   /** The replicas start in sync, with open links. */

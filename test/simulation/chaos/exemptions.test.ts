@@ -56,7 +56,6 @@ function exemptionsOf(history: History): Exemptions {
       hasLostVolume: false,
       disturbances: (span) => cuts.filter((one) => overlap(one, span)),
       lackedCopies,
-      starts: [],
       cutOffOnlyOne: (span) => !lackedCopies(span),
       clockDifferenceMs: () => clocksDifferMs,
     },
@@ -106,7 +105,8 @@ const HISTORIES: Record<Exclude<Exemption, 'clocks' | 'no room'>, readonly [Hist
           [26_000, OTHER],
         ],
       },
-      'the key is older, and may be evicted': { missingMs: null },
+      'the key of a cache is older': { missingMs: null, evictionPolicy: 'noeviction' },
+      'a store has volumes': { ...SAFEST, disks: true },
     },
   ],
   partition: [

@@ -13,7 +13,7 @@ export const EXEMPTIONS = {
   evicted: 'A key that its primary has evicted is missing.',
   flushed: 'A flush also deletes what is written until it has reached the primary, and up to 200 ms later.',
   conflict: 'A key that the losing side of a partition has written is evicted when the partition ends.',
-  'lost copies': 'If no current copy of a slot is left, its keys are missing, or older if they may not be evicted.',
+  'lost copies': 'If no current copy of a slot is left, its keys are missing, or in a store older.',
   // The key is older.
   partition: 'During a partition, and for at most 15 s after it, each side serves its own copy.',
   'losing side': 'The writes of the losing side are lost if their member dies first, or if the key may not be evicted.',
@@ -55,7 +55,6 @@ export interface Omission {
 export type Past = Pick<
   Timeline,
   | 'slotOf'
-  | 'starts'
   | 'ends'
   | 'flushes'
   | 'evictions'
@@ -100,9 +99,10 @@ export class Exemptions {
     if (this.#settings.kind === 'planned') return null
     if (missingMs !== null && this.#wasFlushed({ fromMs: write.fromMs, toMs: missingMs })) return 'flushed'
     if (this.#isOfPowerCut(omission)) return 'power cut'
-    if (this.#isOfLastMoments(omission)) return 'last moments'
+    const isSafe = this.#isStore && omission.fate === 'confirmed'
+    if (!isSafe && this.#isOfLastMoments(omission)) return 'last moments'
     if (this.#isConflict(omission)) return 'conflict'
-    if (this.#isOfLosingSide(omission)) return 'losing side'
+    if (!isSafe && this.#isOfLosingSide(omission)) return 'losing side'
     if (this.#hasLostCopies(omission)) return 'lost copies'
     return this.#isDuringPartition(omission) ? 'partition' : null
   }
@@ -205,7 +205,7 @@ export class Exemptions {
 
   /**
    * A member with a copy has ended while the others were missing or out of reach, or all copies
-   * were cut off. A key that may not be evicted then has the value of the last complete copy.
+   * were cut off. In a store, a key then has the value of the last complete copy.
    */
   #hasLostCopies({ key, write, seen, missingMs }: Omission): boolean {
     const { disks, kind } = this.#settings
@@ -214,26 +214,21 @@ export class Exemptions {
     // A failover is not on all volumes yet if the power fails right after it.
     const precedesPowerCut = ({ atMs, members }: End): boolean =>
       members > 1 && past.ends.some((last) => last.members === 1 && last.atMs > atMs && last.atMs <= atMs + SYNCED_MS)
-    const mayMiss = missingMs !== null && !this.#protects && past.ends.some(precedesPowerCut)
+    const mayMiss = missingMs !== null && !this.#isStore && past.ends.some(precedesPowerCut)
     if (kind === 'blackout' && !past.hasLostVolume && !mayMiss) return false
     const slot = past.slotOf(key)
     const mayBeOlder = (end: End): boolean =>
-      this.#protects || past.hasLostVolume || (disks && end.atMs - write.toMs <= OLD_VOLUME_MS)
+      this.#isStore || past.hasLostVolume || (disks && end.atMs - write.toMs <= OLD_VOLUME_MS)
     const wasLast = (end: End): boolean =>
       this.#hadOtherFault({ fromMs: end.atMs, toMs: end.atMs + NOTICE_MS }, end) ||
       (past.givenUpMs[slot] ?? []).some((ms) => ms <= end.atMs && past.lackedCopies({ fromMs: ms, toMs: ms }, end))
     const isLoss = (end: End): boolean =>
       isWithin(end.atMs, since) && end.copies.has(slot) && wasLast(end) && (missingMs !== null || mayBeOlder(end))
-    // The volume with the last complete copy also replaces what was written while it was away.
-    const returned = { fromMs: write.fromMs - NOTICE_MS, toMs: seen.toMs }
-    const hasReturned = (end: End): boolean =>
-      end.atMs < write.fromMs &&
-      end.copies.has(slot) &&
-      wasLast(end) &&
-      past.starts.some(({ name, atMs }) => name === end.instance.name && atMs > end.atMs && isWithin(atMs, returned))
-    if (past.ends.some(isLoss)) return true
-    if (disks && this.#protects && this.#settings.partition === 'serve' && past.ends.some(hasReturned)) return true
-    if (missingMs === null || this.#settings.evictionPolicy === 'noeviction') return false
+    // A store waits for volumes, so only a write that was not synced can be lost.
+    const isOnVolume = (end: End): boolean =>
+      this.#isStore && disks && !past.hasLostVolume && end.atMs - write.toMs > SYNCED_MS
+    if (past.ends.some((end) => isLoss(end) && !isOnVolume(end))) return true
+    if (missingMs === null || this.#isStore) return false
     return this.#divisions(key, since).some((division) => !past.cutOffOnlyOne(division))
   }
 
@@ -257,6 +252,10 @@ export class Exemptions {
       .disturbances({ fromMs: ms, toMs: ms })
       .find(({ fromMs, toMs }) => fromMs <= ms && toMs > ms)
     return going === undefined ? ms : this.#healedMs(going.toMs)
+  }
+
+  get #isStore(): boolean {
+    return this.#settings.partition === 'refuse'
   }
 
   get #protects(): boolean {

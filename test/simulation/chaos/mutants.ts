@@ -22,6 +22,8 @@ const RANK_IGNORES_ANCESTRY = {
   replace: '0',
 }
 
+const MODEL = { file: '../model-check/store.test.ts', test: 'no history of' }
+
 export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'transferred-term-returns': {
     consequence: 'a term from before a transfer deposes the member that took over from the crashed target',
@@ -39,8 +41,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
       },
       {
         file: 'replication/ownership/failover.ts',
-        find: 'if (copy !== null) round.offers',
-        replace: 'if (copy !== null && !this.#context.view().isLeaving(name)) round.offers',
+        find: 'if (copy !== null || inSync !== null) round.answers',
+        replace: 'if (copy !== null && !this.#context.view().isLeaving(name)) round.answers',
       },
     ],
     seed: 9,
@@ -77,7 +79,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/failover.ts',
-        find: 'known === null && isAnyUnknown && !round.silent && waitedMs < startWaitMs',
+        find: 'known === null && isAnyUnknown && !round.silent && this.#waitedMs(slot) < startWaitMs',
         replace: 'false',
       },
       { file: 'node/node.ts', find: '&& (this.#membership.joined || this.#members.mayStartAlone())', replace: '' },
@@ -182,7 +184,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/copy-choice.ts',
-        find: '.filter(({ copy }) => reaches(copy, furthestStampMs))',
+        find: 'reaches(copy, furthestStampMs) && ',
         replace: '',
       },
     ],
@@ -235,23 +237,90 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 138,
   },
-  'partial-copy-wins': {
-    consequence: 'an empty slot of the majority replaces the only copies of keys that may not be evicted',
+  'unlisted-copy-counts': {
+    consequence: 'a replica that has missed confirmed writes takes over',
+    rewrites: [
+      { file: 'replication/ownership/in-sync-rule.ts', find: 'set.members.includes(name) && copy', replace: 'copy' },
+    ],
+    ...MODEL,
+  },
+  'older-copy-counts': {
+    consequence: 'a volume from before a resynchronisation is taken for the listed copy',
+    rewrites: [{ file: 'replication/ownership/in-sync-rule.ts', find: ' && holds(copy, set)', replace: '' }],
+    ...MODEL,
+  },
+  'one-holder-is-enough': {
+    consequence: 'a replica takes over without the writes that only the other replica has confirmed',
+    rewrites: [
+      { file: 'replication/ownership/in-sync-rule.ts', find: 'Math.max(1, set.members.length - 1)', replace: '1' },
+    ],
+    ...MODEL,
+  },
+  'unsynced-replica-counts': {
+    consequence: 'with persistSync=always, the volume of a crashed replica takes over without the last writes',
+    rewrites: [{ file: 'replication/ownership/in-sync-rule.ts', find: '!syncsWrites ||', replace: 'true ||' }],
+    ...MODEL,
+  },
+  'new-volume-testifies': {
+    consequence: 'a member with a new volume makes an old in-sync set look like the latest',
+    rewrites: [
+      { file: 'replication/ownership/in-sync-rule.ts', find: '2 * witnesses.length >= set.voters', replace: 'true' },
+    ],
+    ...MODEL,
+  },
+  'stopped-majority-counts': {
+    consequence: 'the volumes of a majority replace the writes of the member that went on alone',
+    rewrites: [{ file: 'replication/ownership/in-sync-rule.ts', find: 'wasWatched && ', replace: '' }],
+    ...MODEL,
+  },
+  'stopped-replica-counts': {
+    consequence: 'a replica that has left takes over without the last writes of its primary',
     rewrites: [
       {
-        file: 'replication/ownership/failover.ts',
-        find: '!store.evictsAnyKey && mayReturn && !isForced',
-        replace: 'false',
+        file: 'replication/ownership/in-sync-rule.ts',
+        find: " && holders.some(({ since }) => since !== 'left')",
+        replace: '',
       },
     ],
-    seed: 1263,
+    ...MODEL,
+  },
+  'new-volume-starts-empty': {
+    consequence: 'a member with a new volume empties all others',
+    rewrites: [{ file: 'replication/ownership/in-sync-rule.ts', find: 'hasVolumes ? absent : []', replace: '[]' }],
+    ...MODEL,
+  },
+  'nearest-copy-wins': {
+    consequence: 'a copy takes over although another one is further',
+    rewrites: [
+      { file: 'replication/ownership/in-sync-rule.ts', find: 'compareStamps(a.position, b.position)', replace: '0' },
+    ],
+    ...MODEL,
+  },
+  'substitute-confirms-early': {
+    consequence: 'a replica takes over without the writes that its substitute has confirmed',
+    rewrites: [
+      {
+        file: 'replication/replicas/ack-waiters.ts',
+        find: 'this.#sets.confirms(slot, term, heldInSync)',
+        replace: 'true',
+      },
+    ],
+    file: 'complete-copies.test.ts',
+    test: 'a substitute confirms no write before',
+  },
+  'cache-does-not-wait': {
+    consequence: 'the first pod to start empties the volumes of the others',
+    rewrites: [
+      { file: 'replication/ownership/failover.ts', find: 'this.#waitedMs(slot) < maxAbsenceMs', replace: 'false' },
+    ],
+    seed: 13,
   },
   'old-volume-served': {
     consequence: 'after all members have restarted, an old volume takes over, and later writes are lost',
     rewrites: [
       {
         file: 'replication/core/volume.ts',
-        find: 'newestMs < copy.position.ms ? copy.position : { ms: newestMs + 1, counter: 0 }',
+        find: 'this.#positionOf(slots, copy.position)',
         replace: 'hybrid.current()',
       },
       {
@@ -279,7 +348,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/failover.ts',
-        find: "quorum === 'few' && Math.min(waitedMs, nowMs - this.#fewSinceMs) < MINORITY_WAIT_MS",
+        find: 'this.#waitedMs(slot, this.#fewSinceMs) < MINORITY_WAIT_MS',
         replace: 'false',
       },
     ],
@@ -291,8 +360,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/stability.ts',
-        find: 'term.hasQuorum || nowMs - this.#minorityMs >= QUORUM_TERM_AFTER_MS',
-        replace: 'term.hasQuorum',
+        find: 'if (!term.hasQuorum)',
+        replace: 'if (false)',
       },
     ],
     seed: 4,
@@ -300,7 +369,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'every-term-has-quorum': {
     consequence: 'an isolated member takes quorum terms, which later depose the primaries of the majority',
     rewrites: [
-      { file: 'replication/ownership/failover.ts', find: "quorum === 'most' && !round.silent),", replace: 'true),' },
+      { file: 'replication/ownership/failover.ts', find: "quorum === 'most' && !round.silent)", replace: 'true)' },
     ],
     seed: 138,
   },

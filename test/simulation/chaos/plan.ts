@@ -178,7 +178,7 @@ const POLICIES: readonly EvictionPolicy[] = [
   'noeviction',
   'noeviction',
 ]
-/** The same for other stores. The policy decides which copy takes over, and what conflicts do. */
+/** The same for other stores. The policy decides what conflicts do. */
 const AMPLE_POLICIES: readonly EvictionPolicy[] = [
   ...new Array<EvictionPolicy>(6).fill('allkeys-lhd'),
   ...new Array<EvictionPolicy>(4).fill('noeviction'),

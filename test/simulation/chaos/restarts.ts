@@ -13,7 +13,14 @@ import type { Outcome } from './chaos.ts'
 import { Trace } from './trace.ts'
 import { Verdict } from './verdict.ts'
 
-const MOVES = ['scale to 0', 'scale to 1', 'scale to 1, 0 and back', 'delete pods', 'delete pods', 'lose a volume'] as const
+const MOVES = [
+  'scale to 0',
+  'scale to 1',
+  'scale to 1, 0 and back',
+  'delete pods',
+  'delete pods',
+  'lose a volume',
+] as const
 const KEYS = 48
 const REQUEST_EVERY_MS = 40
 /** The longest times between the deletion of a pod and SIGTERM, and for which a pod is pending. */
@@ -92,7 +99,11 @@ class Restarts {
   #carryOut(move: (typeof MOVES)[number]): void {
     const { clock, instances } = this.#cluster
     const names = [...instances.keys()]
-    if (move === 'delete pods') this.#stop(names.filter(() => this.#random.next() < 0.8), true)
+    if (move === 'delete pods')
+      this.#stop(
+        names.filter(() => this.#random.next() < 0.8),
+        true,
+      )
     else if (move === 'lose a volume') {
       this.#isWriting = false
       clock.advance(1000)
@@ -114,7 +125,10 @@ class Restarts {
     platform.scale(to)
     for (let ordinal = 0; ordinal < to; ordinal++)
       if (!instances.has(platform.nameOf(ordinal))) this.#startLater(platform.nameOf(ordinal))
-    this.#stop([...instances.keys()].filter((name) => platform.ordinalOf(name) >= to), false)
+    this.#stop(
+      [...instances.keys()].filter((name) => platform.ordinalOf(name) >= to),
+      false,
+    )
   }
 
   /** Deletes the pods, and returns when all stops and starts have happened. */
@@ -173,7 +187,7 @@ class Restarts {
     operation.ack = this.#pick([AckMode.Local, AckMode.Replica])
     this.#values.get(key)?.add(value)
     this.#busy.set(key, via)
-    via.node.cache.execute(operation, (error) => {
+    via.node.cache.execute(operation, (error, _) => {
       this.#answered(key, `${via.name} writes ${value}`, error?.code)
       if (error === null) this.#values.set(key, new Set([value]))
     })
@@ -185,7 +199,10 @@ class Restarts {
     get(via, key, (error, value) => {
       this.#answered(key, `${via.name} reads ${value}`, error?.code)
       if (error === null && !values.has(value))
-        this.#verdict.broken('restarts lose no key', `${via.name} reads ${value} for ${key}, not ${[...values].map(String)}`)
+        this.#verdict.broken(
+          'restarts lose no key',
+          `${via.name} reads ${value} for ${key}, not ${[...values].map(String)}`,
+        )
     })
   }
 

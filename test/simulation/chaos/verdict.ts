@@ -28,7 +28,8 @@ export const INVARIANTS = {
   'elements are popped once': 'no two clients pop the same element, unless a partition or a crash undid the first pop',
   'synced writes survive':
     'with volumes, a write or deletion that is two seconds old survives power cuts, also of all members',
-  'restarts lose no key': 'with volumes, planned stops and starts in any order lose no key, and bring no old value back',
+  'restarts lose no key':
+    'with volumes, planned stops and starts in any order lose no key, and bring no old value back',
   'foreign volumes are refused': 'no member reads the volume of another one',
   'expired stays expired': 'no read returns an expired value',
   'flushed stays flushed': 'no read returns a value that was acknowledged before a flush or an invalidation began',
