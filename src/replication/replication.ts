@@ -192,7 +192,7 @@ export class Replication {
     this.#fence = fence
     this.#stability = stability
     this.#lifecycle = lifecycle
-    this.#admission = new Admission(context, fence, lease, transfer)
+    this.#admission = new Admission(context, fence, lease, transfer, failover)
     this.#stepDown = new StepDown(context, replicas, lostSlots)
     const { log } = conflicts
     this.#primaryWrites = new PrimaryWrites(context, { replicas, streams, pressure, log, stability, routingTables })

@@ -100,7 +100,7 @@ export class Scheduler {
     if (isDue(REVIEW_MS, 2 * QUIET_TICK_MS)) volume.review(nowMs)
     failover.tick(nowMs)
     replicas.tick(nowMs)
-    if (reviewsSlots) sets.review()
+    if (nowMs - this.#changedMs < FAST_TICKS_MS || isDue(REVIEW_MS)) sets.review()
     volume.recordChanges()
     pressure.tick(hasChanged)
     tagRules.tick(nowMs)

@@ -6,10 +6,6 @@
  * deposed primary sends the written keys to the slot's new primary (the owner). The owner evicts
  * these keys, because its own values for them may be older than a write that a client relies on.
  * Keys that the eviction policy protects stay as they are.
- *
- * A partition into two equal halves is a special case, because neither side has a majority. If the
- * owner has written nothing since the histories forked, its response says so, and the deposed
- * primary takes the slot back.
  */
 import * as proto from '../../generated/peer.ts'
 import { CallKind } from '../../generated/peer.ts'

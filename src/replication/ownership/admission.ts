@@ -10,6 +10,7 @@
 
 import type { Context } from '../core/context.ts'
 import type { SlotTable } from '../core/slot-table.ts'
+import type { Failover } from './failover.ts'
 import type { Fence } from './fence.ts'
 import type { MajorityLease } from './majority-lease.ts'
 import type { OwnershipTransfer } from './transfer.ts'
@@ -23,11 +24,13 @@ export type Route = 'here' | string | null
 export class Admission {
   readonly #context: Context
   readonly #table: SlotTable
+  readonly #failover: Failover
   readonly #fence: Fence
   readonly #lease: MajorityLease
   readonly #transfer: OwnershipTransfer
 
-  constructor(context: Context, fence: Fence, lease: MajorityLease, transfer: OwnershipTransfer) {
+  constructor(context: Context, fence: Fence, lease: MajorityLease, transfer: OwnershipTransfer, failover: Failover) {
+    this.#failover = failover
     this.#context = context
     this.#table = context.table
     this.#fence = fence
@@ -73,9 +76,9 @@ export class Admission {
   #readsAlone(slot: number): boolean {
     const table = this.#table
     if (!this.#lease.refusesWrites || this.#fence.isFenced || table.unowned.has(slot)) return false
-    const { members, store, view } = this.#context
+    const { members, store } = this.#context
     const { name, generation } = table.knownTerm(slot)
-    if (view().quorum() === 'most' || !members.isGone(name, generation)) return false
+    if (!this.#failover.isCutOff || !members.isGone(name, generation)) return false
     return store.log === null || (table.isCopyComplete(slot) && !table.restored.has(slot))
   }
 

@@ -142,10 +142,11 @@ export class InSyncSets {
         const replicas = heard.filter(
           (one) => one.inSyncSlots.has(from) && (!one.isLeaving || (isListed(one) && !isLast)),
         )
+        const isSame =
+          last?.members.length === replicas.length + 1 && replicas.every(isListed) && last.voters === voters
+        if (isSame && sameHistory(last.term, term) && this.#unsynced.get(last) !== 'failed') return
         const names = [self().name, ...replicas.map(({ peer }) => peer.name)].sort()
         const id = names.join()
-        const isSame = last?.members.join() === id && last.voters === voters && sameHistory(last.term, term)
-        if (isSame && this.#unsynced.get(last) !== 'failed') return
         const group = groups.get(id) ?? {
           set: { ...hybrid.nextAbove(term), term, members: names, voters },
           replicas,

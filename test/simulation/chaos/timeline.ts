@@ -9,7 +9,7 @@
  * link to a member that has ended, divides nothing.
  */
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
-import type { Term } from '../../../src/placement/index.ts'
+import { isBallot, type Term } from '../../../src/placement/index.ts'
 import { MemoryPressure } from '../../../src/replication/memory/memory-pressure.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
 import type { Disturbance, Faults } from './faults.ts'
@@ -299,10 +299,15 @@ export class Timeline {
   }
 }
 
-function isSettled({ node }: Instance, slot: number, term: Term | null): boolean {
+function isSettled({ clock, node }: Instance, slot: number, term: Term | null): boolean {
   const { replication } = node.internals
+  const known = replication.term(slot)
+  if (known !== null && isBallot(known)) return false
+  // A member of a store that is cut off answers reads without a term of its own.
+  if (replication.refusesWrites && !replication.isPrimary(slot) && !clock.paused && replication.executes(slot))
+    return false
   // A process that has just started knows no term.
-  return sameOwner(replication.term(slot) ?? term, term) && !replication.hasConflicts(slot)
+  return sameOwner(known ?? term, term) && !replication.hasConflicts(slot)
 }
 
 function ownsSlots({ node }: Instance): boolean {
