@@ -33,6 +33,7 @@ import { rolledWithReplicaReads } from './scenarios/replica-reads.ts'
 import { resized } from './scenarios/resize.ts'
 import { rolledOnManyKeys, rolledOnTheList, rolledUnderWrites } from './scenarios/roll.ts'
 import { scaled } from './scenarios/scale.ts'
+import { scaledToZero } from './scenarios/scale-to-zero.ts'
 import { secured } from './scenarios/security.ts'
 import { installedAsSubchart } from './scenarios/subchart.ts'
 import { twoReleases } from './scenarios/two-releases.ts'
@@ -78,6 +79,7 @@ const SCENARIOS: readonly Scenario[] = [
   apiAway,
   allDeleted,
   allKilledWithVolumes,
+  scaledToZero,
   volumesAdded,
   backupRestored,
   autoscaled,

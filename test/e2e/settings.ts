@@ -29,6 +29,11 @@ export interface Settings {
    */
   readonly node: string | null
   /**
+   * Shell command for the kubelet of a node. The name of the node and `pause` or `resume` are
+   * appended. `null`: the scale to zero is not tested.
+   */
+  readonly kubelet: string | null
+  /**
    * The tested image with the next feature level, which must be on the nodes. `null`: the upgrade
    * to it is not tested.
    */
@@ -71,6 +76,7 @@ export function readSettings(env: NodeJS.ProcessEnv, args: readonly string[]): S
     api: text('E2E_API'),
     apiAwaySeconds: Number(text('E2E_API_AWAY_SECONDS') ?? 300),
     node: text('E2E_NODE'),
+    kubelet: text('E2E_KUBELET'),
     nextImage: text('E2E_NEXT_IMAGE'),
     definitions: text('E2E_DEFINITIONS'),
     metrics: text('E2E_METRICS'),

@@ -8,12 +8,12 @@ import type { Settings } from '../settings.ts'
 const NAMESPACE = 'jackdaw-e2e-volumes'
 const WAITING = { timeoutMs: 130_000 }
 
-function withoutVolumes({ storageClass }: Settings): string | null {
+export function withoutVolumes({ storageClass }: Settings): string | null {
   return storageClass === null ? 'E2E_STORAGE_CLASS names no storage class' : null
 }
 
 /** The values of the chart for `persistence` or `backup`. */
-function volumeValues(of: string, { storageClass }: Settings): string[] {
+export function volumeValues(of: string, { storageClass }: Settings): string[] {
   return ['enabled=true', 'size=1Gi', `storageClass=${storageClass}`].map((value) => `${of}.${value}`)
 }
 
