@@ -1,17 +1,19 @@
-/** The model of a store loses no write, and loses one without any rule of the protocol. */
+/** The model of a store loses no write, and loses one in each mutant. */
+import { spawnSync } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { explore, RULES } from './store.ts'
+import { DECISIONS, RULES } from './mutants.ts'
 
 const test = suite('model of a store')
 
-const STEPS = 5
+function check(mutant: string = ''): string {
+  const { stdout, stderr } = spawnSync(process.execPath, [`${import.meta.dirname}/run.ts`, '5', mutant])
+  return `${stdout}${stderr}`
+}
 
-test(`no history of ${STEPS} steps loses a write`, () => {
-  assert.equal(explore(STEPS).counterexample, null)
-})
+test('no history of five steps loses a write', () => assert.match(check(), '1 passed, 0 failed'))
 
-for (const rule of RULES)
-  test(`a write is lost without the rule "${rule}"`, () => assert.ok(explore(STEPS, rule).counterexample))
+for (const mutant of [...RULES, ...Object.keys(DECISIONS)])
+  test(`the model finds the mutant "${mutant}"`, () => assert.match(check(mutant), '0 passed, 1 failed'))
 
 test.run()

@@ -1,14 +1,16 @@
 /**
- * A model of one slot of a store with three members and volumes. `explore` visits every history up
+ * A model of one slot of a store with three members. `explore` visits every history up
  * to a number of steps, and returns the shortest one that loses a write.
  *
  * The decisions are the real functions of `in-sync-rule.ts`. The messages around them are modelled:
  * each step chooses the members that it reaches, so all cuts are included. A stopped member starts
  * again when a step reaches it. Volumes keep terms and sets through a crash, and a primary's volume
- * keeps its writes, as with `persistSync: always`. A replica's volume can lack the last writes.
+ * keeps its writes, because the window of `everysec` is a documented loss. With `always`, a
+ * replica's volume can lack the last writes.
  *
  * One volume may be lost. Its member then learns the highest term again before it votes. In reality
  * it can fail to, if it reaches only a replaced primary: a known limit that needs three faults.
+ * Members without volumes are only cut off, also for good, because a restart has the same limit.
  */
 
 import { hash } from 'node:crypto'
@@ -16,18 +18,9 @@ import { ZERO_STAMP } from '../../src/model/version.ts'
 import type { Term } from '../../src/placement/index.ts'
 import type { Copy, InSyncSet, Since } from '../../src/replication/core/messages.ts'
 import { type Answer, compareCopies, judge, mayConfirm } from '../../src/replication/ownership/in-sync-rule.ts'
+import type { Rule } from './mutants.ts'
 
-/** The rules of the protocol that the model states itself. A mutant leaves one of them out. */
-export const RULES = [
-  'a ballot ends the old term',
-  'a failover needs a quorum',
-  'a set needs a quorum',
-  'proposed replicas catch up first',
-  'a proposed set counts at once',
-  'a new primary records a set first',
-  'a transfer goes to a listed member',
-] as const
-export type Rule = (typeof RULES)[number]
+const VOLUMES = ['everysec', 'always', 'none'] as const
 
 /** Histories and positions are small numbers, and a set of writes is a bit mask. */
 interface Data {
@@ -60,6 +53,7 @@ interface Member {
 
 interface State {
   readonly members: readonly Member[]
+  readonly volumes: (typeof VOLUMES)[number]
   histories: number
   written: number
   /**
@@ -92,7 +86,12 @@ export function explore(depth: number, omitted?: Rule): Result {
   let frontier = [
     ['a', 'b'],
     ['a', 'b', 'c'],
-  ].map((names) => ({ state: initial(names), path: [`a is primary with ${names}`] }))
+  ].flatMap((names) =>
+    VOLUMES.map((volumes) => ({
+      state: initial(names, volumes),
+      path: [`a is primary with ${names}, volumes: ${volumes}`],
+    })),
+  )
   let counterexample: string[] | null = null
   for (let left = depth; left > 0; left--) {
     const level = frontier
@@ -114,7 +113,7 @@ export function explore(depth: number, omitted?: Rule): Result {
         failovers(state, member, step, omitted)
         if (member.proposed !== null) serves(state, member, step, omitted)
         // The other steps cannot be the last one of a violation.
-        if (left > 1) stops(state, member, step)
+        if (left > 1 && state.volumes !== 'none') stops(state, member, step)
         if (left > 1 && member.proposed !== null) proposes(state, member, step, omitted)
       }
       if (counterexample !== null) return { states: seen.size, counterexample }
@@ -123,7 +122,7 @@ export function explore(depth: number, omitted?: Rule): Result {
   return { states: seen.size, counterexample }
 }
 
-function initial(names: readonly string[]): State {
+function initial(names: readonly string[], volumes: State['volumes']): State {
   const members = ['a', 'b', 'c'].map((name): Member => {
     const data = names.includes(name) ? { history: 1, primary: 'a', position: 1, writes: 0 } : null
     const set = { history: 1, position: 1, members: names }
@@ -141,6 +140,7 @@ function initial(names: readonly string[]): State {
   })
   return {
     members,
+    volumes,
     histories: 1,
     written: 0,
     confirmed: 0,
@@ -165,7 +165,8 @@ function stops(state: State, member: Member, step: Step): void {
   const since = member.since === 'left' ? 'left' : 'crashed'
   end('stops', 0, { since: 'left' })
   end('crashes', 1, { since })
-  if (member.synced !== member.data) end('crashes before a sync', 1, { since, data: member.synced })
+  if (state.volumes === 'always' && member.synced !== member.data)
+    end('crashes before a sync', 1, { since, data: member.synced })
 }
 
 function serves(state: State, member: Member, step: Step, omitted?: Rule): void {
@@ -248,8 +249,8 @@ function failovers(state: State, member: Member, step: Step, omitted?: Rule): vo
     const verdict = judge(answers, {
       absent,
       mayReturn: (name) => absent.includes(name),
-      hasVolumes: true,
-      syncsWrites: true,
+      hasVolumes: state.volumes !== 'none',
+      syncsWrites: state.volumes === 'always',
     })
     const own = (answers[0] as Answer).copy
     if (

@@ -75,8 +75,17 @@ export const NOT_QUICK = [
   'test/support/runner.test.ts',
 ]
 
-/** What does not fit into the time of CI: real processes, and the seeds 39 to 200. */
-const NOT_CI = ['test/integration/', 'test/namespaces/', 'test/simulation/chaos-3.', 'test/simulation/chaos-4.']
+/**
+ * What does not fit into the time of CI: real processes, the long model check, and the seeds 39 to
+ * 200.
+ */
+const NOT_CI = [
+  'test/model-check/',
+  'test/integration/',
+  'test/namespaces/',
+  'test/simulation/chaos-3.',
+  'test/simulation/chaos-4.',
+]
 
 /** The files of `NOT_CI` that belong to `ci` all the same. They are short, and need no browser. */
 export const ALSO_CI = [

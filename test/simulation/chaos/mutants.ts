@@ -22,8 +22,6 @@ const RANK_IGNORES_ANCESTRY = {
   replace: '0',
 }
 
-const MODEL = { file: '../model-check/store.test.ts', test: 'no history of' }
-
 export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'transferred-term-returns': {
     consequence: 'a term from before a transfer deposes the member that took over from the crashed target',
@@ -236,65 +234,6 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
       },
     ],
     seed: 138,
-  },
-  'unlisted-copy-counts': {
-    consequence: 'a replica that has missed confirmed writes takes over',
-    rewrites: [
-      { file: 'replication/ownership/in-sync-rule.ts', find: 'set.members.includes(name) && copy', replace: 'copy' },
-    ],
-    ...MODEL,
-  },
-  'older-copy-counts': {
-    consequence: 'a volume from before a resynchronisation is taken for the listed copy',
-    rewrites: [{ file: 'replication/ownership/in-sync-rule.ts', find: ' && holds(copy, set)', replace: '' }],
-    ...MODEL,
-  },
-  'one-holder-is-enough': {
-    consequence: 'a replica takes over without the writes that only the other replica has confirmed',
-    rewrites: [
-      { file: 'replication/ownership/in-sync-rule.ts', find: 'Math.max(1, set.members.length - 1)', replace: '1' },
-    ],
-    ...MODEL,
-  },
-  'unsynced-replica-counts': {
-    consequence: 'with persistSync=always, the volume of a crashed replica takes over without the last writes',
-    rewrites: [{ file: 'replication/ownership/in-sync-rule.ts', find: '!syncsWrites ||', replace: 'true ||' }],
-    ...MODEL,
-  },
-  'new-volume-testifies': {
-    consequence: 'a member with a new volume makes an old in-sync set look like the latest',
-    rewrites: [
-      { file: 'replication/ownership/in-sync-rule.ts', find: '2 * witnesses.length >= set.voters', replace: 'true' },
-    ],
-    ...MODEL,
-  },
-  'stopped-majority-counts': {
-    consequence: 'the volumes of a majority replace the writes of the member that went on alone',
-    rewrites: [{ file: 'replication/ownership/in-sync-rule.ts', find: 'wasWatched && ', replace: '' }],
-    ...MODEL,
-  },
-  'stopped-replica-counts': {
-    consequence: 'a replica that has left takes over without the last writes of its primary',
-    rewrites: [
-      {
-        file: 'replication/ownership/in-sync-rule.ts',
-        find: " && holders.some(({ since }) => since !== 'left')",
-        replace: '',
-      },
-    ],
-    ...MODEL,
-  },
-  'new-volume-starts-empty': {
-    consequence: 'a member with a new volume empties all others',
-    rewrites: [{ file: 'replication/ownership/in-sync-rule.ts', find: 'hasVolumes ? absent : []', replace: '[]' }],
-    ...MODEL,
-  },
-  'nearest-copy-wins': {
-    consequence: 'a copy takes over although another one is further',
-    rewrites: [
-      { file: 'replication/ownership/in-sync-rule.ts', find: 'compareStamps(a.position, b.position)', replace: '0' },
-    ],
-    ...MODEL,
   },
   'substitute-confirms-early': {
     consequence: 'a replica takes over without the writes that its substitute has confirmed',

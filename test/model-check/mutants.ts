@@ -1,0 +1,26 @@
+/** The mutants that the model must find. Each one lacks one rule of a store. */
+
+/** The rules of the protocol, which `store.ts` states itself and can leave out. */
+export const RULES = [
+  'a ballot ends the old term',
+  'a failover needs a quorum',
+  'a set needs a quorum',
+  'proposed replicas catch up first',
+  'a proposed set counts at once',
+  'a new primary records a set first',
+  'a transfer goes to a listed member',
+] as const
+export type Rule = (typeof RULES)[number]
+
+/** The decisions of `in-sync-rule.ts`: a snippet of that file, and its replacement. */
+export const DECISIONS: Readonly<Record<string, readonly [string, string]>> = {
+  'unlisted-copy-counts': ['set.members.includes(name) && copy', 'copy'],
+  'older-copy-counts': [' && holds(copy, set)', ''],
+  'one-holder-is-enough': ['Math.max(1, set.members.length - 1)', '1'],
+  'unsynced-replica-counts': ['!syncsWrites ||', 'true ||'],
+  'new-volume-testifies': ['2 * witnesses.length >= set.voters', 'true'],
+  'stopped-majority-counts': ['wasWatched && ', ''],
+  'stopped-replica-counts': [" && holders.some(({ since }) => since !== 'left')", ''],
+  'new-volume-starts-empty': ['hasVolumes ? absent : []', '[]'],
+  'nearest-copy-wins': ['compareStamps(a.position, b.position)', '0'],
+}

@@ -1,0 +1,45 @@
+/** The in-sync rule: whom a failover waits for. `test/model-check` has longer histories. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Since } from '../../../src/replication/core/messages.ts'
+import { judge } from '../../../src/replication/ownership/in-sync-rule.ts'
+import { explore } from '../../model-check/store.ts'
+import { term } from '../../support/terms.ts'
+
+const test = suite('in-sync rule')
+
+const STAMP = { ms: 2, counter: 0 }
+const TERM = term('a', 1)
+
+type Answered = Readonly<Record<string, Since | 'empty'>>
+
+/** `listed` and the awaited members are written as one letter each. `a` was the primary. */
+function verdict(listed: string, answered: Answered): string {
+  const inSync = { ...STAMP, term: TERM, members: [...listed], voters: 3 }
+  const answers = Object.entries(answered).flatMap(([name, since]) => {
+    const copy = { term: TERM, position: STAMP, isComplete: true, isRestored: since !== 'running' }
+    return since === 'empty' ? [] : { name, term: null, copy, inSync, since }
+  })
+  const mayReturn = (name: string): boolean => !(name in answered)
+  const absent = [...'abc'].filter(mayReturn)
+  const { awaited, isWhole } = judge(answers, { absent, mayReturn, hasVolumes: true, syncsWrites: false })
+  return awaited.join('') || (isWhole ? 'whole' : 'lost')
+}
+
+const CASES: readonly (readonly [string, string, Answered, string])[] = [
+  ['a listed replica takes over', 'ab', { b: 'running', c: 'running' }, 'whole'],
+  ['an unlisted replica waits', 'a', { b: 'running', c: 'running' }, 'a'],
+  ['a restarted primary needs no replica', 'ab', { a: 'crashed', c: 'running' }, 'whole'],
+  ['a majority is enough after a power cut', 'abc', { b: 'crashed', c: 'crashed' }, 'whole'],
+  ['a majority that has left waits for the last member', 'ab', { b: 'crashed', c: 'left' }, 'a'],
+  ['a pod without a listed copy is not awaited', 'ab', { a: 'left', b: 'left' }, 'whole'],
+  ['a new volume is no witness', 'ab', { b: 'running', c: 'empty' }, 'a'],
+  ['new volumes wait for the old one', 'a', { b: 'empty', c: 'empty' }, 'a'],
+  ['the wait ends when all have returned without the data', 'a', { a: 'empty', b: 'left', c: 'left' }, 'lost'],
+]
+
+for (const [rule, listed, answered, expected] of CASES) test(rule, () => assert.is(verdict(listed, answered), expected))
+
+test('no history of three steps loses a write', () => assert.is(explore(3).counterexample, null))
+
+test.run()
