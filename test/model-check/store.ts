@@ -213,7 +213,9 @@ function proposes(state: State, member: Member, step: Step, omitted?: Rule): voi
   const { name, promised: history } = member
   const [set, proposed] = [member.set as Listing, member.proposed as Listing[]]
   const followers = state.members.filter((other) => other !== member && other.promised <= history)
-  const isAlone = state.members.every((other) => other === member || !other.runs)
+  // A known limit: a member that goes on alone after both others have crashed leaves them no trace.
+  const others = state.members.filter((other) => other !== member)
+  const isAlone = others.every(({ runs }) => !runs) && others.some(({ since }) => since === 'left')
   for (const replicas of subsets(followers)) {
     const members = [name, ...namesOf(replicas)].sort()
     if (set?.history === history && proposed.length === 0 && members.join() === set?.members.join()) continue
