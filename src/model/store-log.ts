@@ -6,6 +6,7 @@
 import type { Delta } from './delta.ts'
 import type { Entry } from './entry.ts'
 import type { InvalidationRule } from './invalidation-rule.ts'
+import type { SlotSet } from './slot-set.ts'
 import type { TagRule } from './tags.ts'
 
 export interface StoreLog {
@@ -56,6 +57,25 @@ export interface StoreLog {
   whenSynced(timeoutMs: number, done: (isSynced: boolean) => void): void
   /** This member's copy of a slot was deleted, with all its entries. */
   slotDropped(slot: number): void
+  /**
+   * Keeps the current entries of the slot on disk. Until `release`, a restart ignores all later
+   * changes of the slot, except invalidations. Does nothing if the disk has failed.
+   */
+  hold(slot: number): void
+  release(slot: number): void
+  /** The slots between `hold` and `release`. Must not be modified. */
+  readonly held: SlotSet
+  /**
+   * Whether held slots delay a snapshot that cannot wait: the disk is nearly full, or has failed.
+   */
+  readonly needsRelease: boolean
+  /**
+   * Loads held slots into the store as they were at `hold`, in the background. The slots must be
+   * empty. Only one call may be in progress. `done` is not called if the log closes first.
+   */
+  loadHeld(slots: SlotSet, done: (error: Error | null) => void): void
+  /** Whether so many changes wait for the disk that background work should add no more. */
+  readonly isBehind: boolean
   /** The store has got a new invalidation rule for a database or a prefix. */
   invalidated(rule: InvalidationRule): void
   tagsInvalidated(rules: readonly TagRule[]): void

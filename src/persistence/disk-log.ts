@@ -9,6 +9,7 @@
  * A log that has grown too large is replaced: a new log begins, and then all entries are written to
  * a snapshot, while requests are served. The older files are deleted when the snapshot is complete.
  * All files together need up to three times the size of the data, plus 64 MiB.
+ * They need more while a snapshot waits for a held slot (`holds.ts`).
  *
  * If the disk fails, or is slower than the changes for too long, the log drops the unwritten
  * changes and begins again with a new snapshot. The cache serves from memory meanwhile. Until the
@@ -17,6 +18,7 @@
  * acknowledged after a gap.
  */
 
+import { AssertionError } from 'node:assert'
 import { MIN_POOLED_BYTES } from '../lib/buffer-pool.ts'
 import { coalesced, type Timer } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -24,13 +26,14 @@ import type { Delta } from '../model/delta.ts'
 import { MIN_DELTA_BYTES } from '../model/delta.ts'
 import type { Entry } from '../model/entry.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
+import { SlotSet } from '../model/slot-set.ts'
 import type { StoreLog } from '../model/store-log.ts'
 import type { TagRule } from '../model/tags.ts'
 import type { DiskDone, DiskFile } from './disk.ts'
 import { LogFolder } from './log-folder.ts'
 import { BATCH_BYTES, BATCH_HEADER_BYTES, BatchWriter, fileHeader } from './records.ts'
-import type { Recovered } from './recovery.ts'
-import { Snapshot, type SnapshotParts } from './snapshot.ts'
+import { type Recovered, type RecoveredStore, Recovery } from './recovery.ts'
+import { type LoggedStore, Snapshot, type SnapshotParts } from './snapshot.ts'
 
 export type SyncMode = 'always' | 'everysec' | 'no'
 
@@ -58,15 +61,18 @@ const MAX_WAITING_BYTES_IF_POOLED = 32 * 1024 * 1024
  */
 const MIN_REWRITE_BYTES = 64 * 1024 * 1024
 const LOG_SHARE = 3 / 4
+/** Backpressure: old copies are put back only while fewer bytes than this wait for the disk. */
+const BEHIND_BYTES = 4 * 1024 * 1024
 const RETRY_MS = 10_000
 const TOO_SLOW = 'the disk is slower than the changes'
 const NO_LOG = 'the log that belongs to the snapshot has failed'
 const TOO_LARGE = 'a transaction or script has written more than the log can hold'
 
 export interface DiskLogParts extends SnapshotParts {
+  readonly store: LoggedStore & RecoveredStore
   readonly logger: Logger
   readonly sync: SyncMode
-  readonly recovered: Pick<Recovered, 'copies' | 'isIntact' | 'featureLevel' | 'lastNumber' | 'kept'>
+  readonly recovered: Pick<Recovered, 'copies' | 'isIntact' | 'featureLevel' | 'lastNumber' | 'kept' | 'hasHolds'>
 }
 
 export interface DiskLogStats {
@@ -107,6 +113,7 @@ export class DiskLog implements StoreLog {
   readonly syncsWrites: boolean
   featureLevel: number
   changes = 0
+  readonly held = new SlotSet()
   readonly #parts: DiskLogParts
   readonly #folder: LogFolder
   /**
@@ -191,6 +198,7 @@ export class DiskLog implements StoreLog {
     this.syncsWrites = parts.sync === 'always'
     this.#number = lastNumber
     this.#triedNumber = lastNumber
+    if (parts.recovered.hasHolds) this.#batch.holdsAbandoned()
     this.rewrite()
     this.#tick()
   }
@@ -256,6 +264,52 @@ export class DiskLog implements StoreLog {
   slotDropped(slot: number): void {
     this.#batch.slotDropped(slot)
     this.#changed()
+  }
+
+  hold(slot: number): void {
+    if (this.#gapAfter !== null) return
+    this.held.add(slot)
+    this.#batch.held(slot)
+    this.#changed()
+  }
+
+  release(slot: number): void {
+    if (!this.held.has(slot)) return
+    this.held.delete(slot)
+    this.#batch.released(slot)
+    this.#changed()
+  }
+
+  get needsRelease(): boolean {
+    if (this.held.size === 0) return false
+    if (this.#gapAfter !== null) return true
+    // The free space is 0 until it has been measured. A disk that is really full fails instead.
+    const { freeBytes } = this.#folder
+    if (this.#rewrite === 'none' || freeBytes === 0) return false
+    return freeBytes < this.#parts.store.stats().bytes + MIN_REWRITE_BYTES
+  }
+
+  get isBehind(): boolean {
+    return this.#collects && this.#waitingBytes > BEHIND_BYTES
+  }
+
+  loadHeld(slots: SlotSet, done: DiskDone): void {
+    const { clock, disk, owner, store } = this.#parts
+    const { changes } = this
+    const steps = new Recovery(store, clock).stepsForHeld(disk, owner, slots)
+    this.#folder.read((ended) => {
+      const end: DiskDone = (error) => {
+        ended()
+        done(error)
+      }
+      const step = (): void => {
+        if (this.#closing !== null) ended()
+        else if (this.#gapAfter !== null) end(new Error('changes are missing on disk'))
+        else if (this.isBehind || this.#writtenChanges < changes) clock.after(WRITE_MS, step)
+        else advance(steps, () => clock.soon(step), end)
+      }
+      step()
+    })
   }
 
   tagsInvalidated(rules: readonly TagRule[]): void {
@@ -597,9 +651,11 @@ export class DiskLog implements StoreLog {
    * snapshot. Otherwise completes the closing.
    */
   #finishClosing(closing: { mayRetry: boolean }): void {
-    if (this.#syncs > 0 || this.#next !== null || (this.#gapAfter !== null && this.#snapshot !== null)) return
+    // A snapshot would wait forever at a held slot.
+    const wantsSnapshot = this.#gapAfter !== null && this.held.size === 0
+    if (this.#syncs > 0 || this.#next !== null || (wantsSnapshot && this.#snapshot !== null)) return
     if (this.#file !== null && this.#hasUnsyncedBytes) this.#sync(this.#file)
-    else if (this.#gapAfter !== null && closing.mayRetry) {
+    else if (wantsSnapshot && closing.mayRetry) {
       closing.mayRetry = false
       this.#beginLog()
     } else {
@@ -618,4 +674,18 @@ export class DiskLog implements StoreLog {
     this.#file = null
     this.#folder.close(() => this.#closing?.done(isComplete))
   }
+}
+
+/** Runs one of the steps and then calls `next`. Calls `done` instead if the steps end or fail. */
+function advance(steps: ReturnType<Recovery['stepsForHeld']>, next: () => void, done: DiskDone): void {
+  let step: ReturnType<typeof steps.next>
+  try {
+    step = steps.next()
+  } catch (error) {
+    if (error instanceof AssertionError) throw error
+    done(error as Error)
+    return
+  }
+  if (step.done) done(null)
+  else step.value(next)
 }

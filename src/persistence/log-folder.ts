@@ -87,6 +87,11 @@ export class LogFolder {
     })
   }
 
+  /** Runs a task that reads the files. No file is removed until the task is done. */
+  read(task: Task): void {
+    this.#add('read', task)
+  }
+
   /** Stops changing files, because another process has taken the folder. */
   abandon(): void {
     this.#isAbandoned = true

@@ -15,6 +15,9 @@
  *              u8 8 | u8 feature level
  *              u8 9 | u48 memory limit of the store in bytes, at the start of a snapshot
  *              u8 10 | u8 for all slots | u32 length | `SlotStatuses` of peer.proto: the copies
+ *              u8 11 | u16 slot: the slot is held, see `holds.ts`
+ *              u8 12 | u16 slot: the slot is released
+ *              u8 13: the previous process has ended without releasing its slots
  *
  * Records can be applied twice and late, because the newest entry of a key wins.
  */
@@ -40,6 +43,9 @@ export const RECORD_TAG_RULES = 7
 export const RECORD_FEATURE_LEVEL = 8
 export const RECORD_MEMORY_LIMIT = 9
 export const RECORD_COPIES = 10
+export const RECORD_HELD = 11
+export const RECORD_RELEASED = 12
+export const RECORD_HOLDS_ABANDONED = 13
 
 const MAGIC = 'JDKDATA'
 const VERSION = 8
@@ -158,6 +164,18 @@ export class BatchWriter {
 
   slotDropped(slot: number): void {
     this.#begin(RECORD_SLOT_DROPPED).u16(slot)
+  }
+
+  held(slot: number): void {
+    this.#begin(RECORD_HELD).u16(slot)
+  }
+
+  released(slot: number): void {
+    this.#begin(RECORD_RELEASED).u16(slot)
+  }
+
+  holdsAbandoned(): void {
+    this.#begin(RECORD_HOLDS_ABANDONED)
   }
 
   featureLevel(level: number): void {

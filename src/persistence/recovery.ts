@@ -33,11 +33,13 @@ import { EntryHandle } from '../model/entry-handle.ts'
 import { decodeRule, type InvalidationRule } from '../model/invalidation-rule.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../model/request-batch.ts'
 import { SLOT_COUNT, slotOf } from '../model/slot.ts'
+import { SlotSet } from '../model/slot-set.ts'
 import { DATABASES } from '../model/stored-key.ts'
 import { decodeTagRules, type TagRule } from '../model/tags.ts'
 import { compareVersions } from '../model/version.ts'
 import type { Disk, DiskResult, FileSizes } from './disk.ts'
 import { anyNumberOf, fileNumberOf, numberOf, PART, resemblesData } from './file-names.ts'
+import { Holds } from './holds.ts'
 import {
   BATCH_HEADER_BYTES,
   batchBytes,
@@ -52,8 +54,11 @@ import {
   RECORD_DROPPED,
   RECORD_ENTRY,
   RECORD_FEATURE_LEVEL,
+  RECORD_HELD,
+  RECORD_HOLDS_ABANDONED,
   RECORD_MEMORY_LIMIT,
   RECORD_OLD_COPIES,
+  RECORD_RELEASED,
   RECORD_RULE,
   RECORD_SLOT_DROPPED,
   RECORD_TAG_RULES,
@@ -86,7 +91,7 @@ type StoreFigure = 'maxBytes' | 'evictedTotal' | 'expiredTotal'
 
 /** The methods of the store that recovery uses. */
 export interface RecoveredStore {
-  apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle): string
+  apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle, delta?: Delta): string
   peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
   lookUpBatch(batch: RequestBatch): void
   handleAt(batch: RequestBatch, i: number, nowMs: number, handle: EntryHandle): boolean
@@ -129,6 +134,8 @@ export interface Recovered {
   readonly isIntact: boolean
   /** The feature level that the files record. */
   readonly featureLevel: number
+  /** Whether the files end with slots that are held (`holds.ts`). */
+  readonly hasHolds?: boolean
 }
 
 interface ReadBatches {
@@ -164,6 +171,11 @@ export class Recovery {
   /** The current pass over the files loads the slots in `[#firstSlot, #endSlot)`. */
   #firstSlot = 0
   #endSlot = SLOT_COUNT
+  /** No pass loads other slots than these. */
+  #wanted = SlotSet.all()
+  readonly #holds = new Holds()
+  /** The slots that are held at the end of the files. */
+  #held = new SlotSet()
   /** Whether damaged bytes were skipped since the last intact batch of the current file. */
   #hasSkipped = false
   /** The files have damage that a power cut does not explain. */
@@ -215,14 +227,7 @@ export class Recovery {
   *steps(disk: Disk, owner: Owner): Steps<Recovered> {
     const sizes = yield* resultOf<FileSizes>((done) => disk.list(done))
     yield* this.#checkNames(disk, sizes)
-    const names = [...sizes.keys()].sort((a, b) => fileNumberOf(a) - fileNumberOf(b))
-    const snapshot = Math.max(0, ...names.map((name) => numberOf(name, 'snapshot')))
-    const gap = Math.max(-1, ...names.map((name) => numberOf(name, 'gap')))
-    const files = [
-      ...names.filter((name) => numberOf(name, 'snapshot') === snapshot),
-      ...names.filter((name) => numberOf(name, 'log') >= snapshot),
-    ]
-    const outdated = files.filter((name) => fileNumberOf(name) <= gap)
+    const { names, files, outdated } = selectFiles(sizes)
     // Check all headers first, so that nothing is loaded from a folder that has files of another
     // member.
     for (const file of files) {
@@ -244,6 +249,25 @@ export class Recovery {
       copies: this.#copies,
       isIntact: !this.#isDamaged && outdated.length === 0,
       featureLevel: this.#featureLevel,
+      hasHolds: this.#held.size > 0,
+    }
+  }
+
+  /**
+   * Loads held slots into a store that is in use, as they were before their holds. The slots must
+   * be empty. Throws an `Error` if they cannot be loaded completely.
+   */
+  *stepsForHeld(disk: Disk, owner: Owner, slots: SlotSet): Steps<void> {
+    const sizes = yield* resultOf<FileSizes>((done) => disk.list(done))
+    const { files, outdated } = selectFiles(sizes)
+    const current = new Map(files.map((name) => [name, sizes.get(name) as number]))
+    // The first pass loads no slot. It only finds the holds.
+    for (const wanted of [new SlotSet(), slots]) {
+      this.#wanted = wanted
+      yield* this.#readFiles(disk, current, owner)
+      if (this.#isFull) throw new Error('the entries do not fit into memory')
+      if (this.#isDamaged || outdated.length > 0 || slots.copy().removeAll(this.#held).size > 0)
+        throw new Error('changes are missing on disk')
     }
   }
 
@@ -280,7 +304,12 @@ export class Recovery {
       this.#isFull = false
       this.#damaged.clear()
       this.#copies = []
+      const { abandoned } = this.#holds
       yield* readFiles()
+      if (this.#holds.abandoned > abandoned) {
+        this.#dropSlots()
+        continue
+      }
       if (!this.#isFull) {
         const mayHaveLost: boolean = !usesLogTime && this.#missesEntry && store.stats().expiredTotal > expiredTotal
         usesLogTime ||= mayHaveLost
@@ -308,19 +337,23 @@ export class Recovery {
   }
 
   *#readFiles(disk: Disk, sizes: FileSizes, owner: Owner): Steps<void> {
+    this.#holds.beginPass()
     for (const [file, size] of sizes) {
       this.#isInLog = file.startsWith('log')
       yield* this.#read(disk, file, size, owner)
     }
+    if (!this.#isFull) this.#held = this.#holds.abandonOpen()
   }
 
   /** Removes all entries that were loaded into the slots of the current pass. */
   #dropSlots(): void {
-    for (let slot = this.#firstSlot; slot < this.#endSlot; slot++) this.#store.dropSlot(slot, Number.POSITIVE_INFINITY)
+    for (let slot = this.#firstSlot; slot < this.#endSlot; slot++)
+      if (this.#wanted.has(slot)) this.#store.dropSlot(slot, Number.POSITIVE_INFINITY)
   }
 
   #loads(slot: number): boolean {
-    return slot >= this.#firstSlot && slot < this.#endSlot && !this.#isFull
+    const isInPass = slot >= this.#firstSlot && slot < this.#endSlot && this.#wanted.has(slot)
+    return isInPass && !this.#isFull && !this.#holds.skipped.has(slot)
   }
 
   *#read(disk: Disk, file: string, size: number, owner: Owner): Steps<void> {
@@ -422,6 +455,7 @@ export class Recovery {
     this.#isDamaged = true
     if (file.startsWith('snapshot')) return
     this.#hadGap = true
+    this.#holds.forgetOpen()
     this.#dropSlots()
   }
 
@@ -439,6 +473,9 @@ export class Recovery {
       else if (type === RECORD_DROPPED) this.#drop(decodeEntry(reader, this.#entry))
       else if (type === RECORD_COPIES) this.#readCopies(reader)
       else if (type === RECORD_OLD_COPIES) skipOldCopies(reader)
+      else if (type === RECORD_HELD) this.#holds.held(reader.u16() % SLOT_COUNT)
+      else if (type === RECORD_RELEASED) this.#holds.released(reader.u16() % SLOT_COUNT)
+      else if (type === RECORD_HOLDS_ABANDONED) this.#holds.abandonOpen()
       else if (type === RECORD_TAG_RULES) store.invalidateTags(decodeTagRules(reader), this.#nowMs)
       else if (type === RECORD_FEATURE_LEVEL) this.#featureLevel = reader.u8()
       else if (type === RECORD_MEMORY_LIMIT) this.#earlierMaxBytes = reader.u48()
@@ -484,10 +521,10 @@ export class Recovery {
   }
 
   /** Stores a recovered entry. `#handle` must have the result of the lookup of its key. */
-  #apply(entry: Entry, slot?: number): void {
+  #apply(entry: Entry, slot?: number, delta?: Delta): void {
     if (this.#isInLog) this.#logMs = Math.max(this.#logMs, entry.ms)
     const nowMs = Math.min(this.#nowMs, this.#logMs)
-    if (this.#store.apply(entry, nowMs, slot, this.#handle) === 'full') this.#isFull = true
+    if (this.#store.apply(entry, nowMs, slot, this.#handle, delta) === 'full') this.#isFull = true
   }
 
   /**
@@ -510,8 +547,24 @@ export class Recovery {
     const { collection } = this.#commands
     entry.kind = collection.kind
     entry.setValue(collection.buffer, collection.start, collection.end)
-    this.#apply(entry)
+    this.#apply(entry, slot, delta)
   }
+}
+
+/**
+ * Returns all `names` in order, the `files` that no snapshot has replaced, and those of them that a
+ * gap has made `outdated`.
+ */
+function selectFiles(sizes: FileSizes): Record<'names' | 'files' | 'outdated', string[]> {
+  const names = [...sizes.keys()].sort((a, b) => fileNumberOf(a) - fileNumberOf(b))
+  const snapshot = Math.max(0, ...names.map((name) => numberOf(name, 'snapshot')))
+  const gap = Math.max(-1, ...names.map((name) => numberOf(name, 'gap')))
+  const files = [
+    ...names.filter((name) => numberOf(name, 'snapshot') === snapshot),
+    ...names.filter((name) => numberOf(name, 'log') >= snapshot),
+  ]
+  const outdated = files.filter((name) => fileNumberOf(name) <= gap)
+  return { names, files, outdated }
 }
 
 /**

@@ -13,6 +13,7 @@ import type { AtomicUnit } from '../model/atomic-unit.ts'
 import type { Entry } from '../model/entry.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN } from '../model/slot.ts'
+import type { SlotSet } from '../model/slot-set.ts'
 import type { TagRule } from '../model/tags.ts'
 import type { Disk, DiskDone, DiskFile } from './disk.ts'
 import { PART } from './file-names.ts'
@@ -37,6 +38,9 @@ const PACE = 4
 /** Backpressure: the snapshot pauses while this many bytes wait for the disk. */
 const MAX_WAITING_BYTES = 2 * 1024 * 1024
 
+/** How often a snapshot that waits at a held slot checks whether the slot is released. */
+const HELD_RETRY_MS = 100
+
 export interface LoggedStore {
   readonly unit: AtomicUnit
   scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean, mostHidden?: number): number | null
@@ -57,6 +61,8 @@ export interface SnapshotParts {
 interface Log {
   readonly copies: readonly Buffer[]
   readonly featureLevel: number
+  /** The snapshot waits at these slots, because only the older files have their old copies. */
+  readonly held: SlotSet
   /**
    * The size in bytes of all changes in the log, including those that are not written to disk yet.
    */
@@ -131,7 +137,9 @@ export class Snapshot {
     const isCollected = this.#slot === SLOT_COUNT
     if (!this.#isWriting && (isCollected || this.#batch.bytes >= BATCH_BYTES)) this.#write(isCollected)
     this.#isPaused = isCollected || this.#batch.bytes >= MAX_WAITING_BYTES
-    if (!this.#isPaused) this.#parts.clock.soon(this.#step)
+    if (this.#isPaused) return
+    if (this.#log.held.has(this.#slot)) this.#parts.clock.after(HELD_RETRY_MS, this.#step)
+    else this.#parts.clock.soon(this.#step)
   }
 
   /**
@@ -144,7 +152,7 @@ export class Snapshot {
       return batch.bytes < bytes
     }
     const end = this.#parts.store.hasHiddenEntries ? Math.min(SLOT_COUNT, this.#slot + HIDDEN_SLOTS) : SLOT_COUNT
-    while (this.#slot < end && batch.bytes < bytes) {
+    while (this.#slot < end && batch.bytes < bytes && !this.#log.held.has(this.#slot)) {
       this.#position = this.#parts.store.scanSlot(this.#slot, this.#position, add, SLOT_ENTRIES_PER_TURN)
       if (this.#position !== null) return
       this.#slot++

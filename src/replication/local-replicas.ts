@@ -6,6 +6,7 @@
  * slot by sending a follow frame, which has the digest (checksum) of the slot's entries. If this
  * member's copy has the same digest, it is in sync at once. Any other copy is emptied and gets a
  * snapshot. The primary also sends digests in the background (anti-entropy).
+ * A store keeps a complete copy until the snapshot has replaced it (`stream/old-copies.ts`).
  *
  * A copy whose primary is alive but silent is no longer in sync, but stays complete.
  */
@@ -23,7 +24,7 @@ import { SlotSet } from '../model/slot-set.ts'
 import { compareVersions } from '../model/version.ts'
 import { sameTerm, type Term } from '../placement/index.ts'
 import type { Context } from './core/context.ts'
-import { encodeTerms } from './core/messages.ts'
+import { type Copy, encodeTerms } from './core/messages.ts'
 import { type PeerIdentity, type PeerLink, type PeerLinkEvents, sameProcess } from './core/peers.ts'
 import { digestOf } from './core/slot-store.ts'
 import { Role } from './core/slot-table.ts'
@@ -111,7 +112,7 @@ export class LocalReplicas implements ReceiverEvents {
     const slot = batch.slot[i] as number
     const { discards, hybrid, store } = this.#context
     if (this.#streams.last(slot) !== receiver) return slot
-    discards.finish(slot)
+    if (!discards.finish(slot)) this.#streams.old.beforeChange(slot, entry)
     store.handleAt(batch, i, hybrid.physicalMs(), this.#handle)
     return this.#applyWrite(entry, slot)
   }
@@ -121,7 +122,7 @@ export class LocalReplicas implements ReceiverEvents {
     const slot = slotOf(key, keyStart, keyEnd)
     const { discards, store, table } = this.#context
     if (this.#streams.last(slot) !== receiver) return slot
-    discards.finish(slot)
+    if (!discards.finish(slot)) this.#streams.old.beforeChange(slot, entry)
     const found = this.#found
     const isKnown = store.peek(key, keyStart, keyEnd, found, slot, this.#handle)
     // A flush or invalidation has already made the resulting entry invalid, so the delta need not
@@ -182,7 +183,9 @@ export class LocalReplicas implements ReceiverEvents {
     const { key, keyStart, keyEnd } = entry
     const slot = slotOf(key, keyStart, keyEnd)
     const found = this.#found
-    if (this.#streams.last(slot) !== receiver || !store.peek(key, keyStart, keyEnd, found, slot)) return
+    if (this.#streams.last(slot) !== receiver) return
+    this.#streams.old.beforeChange(slot, entry)
+    if (!store.peek(key, keyStart, keyEnd, found, slot)) return
     if (isConflict) conflicted(found)
     else replicaDropped(found)
     // The primary does not say whether it removed the entry by eviction or by expiry. If the entry
@@ -303,11 +306,12 @@ export class LocalReplicas implements ReceiverEvents {
         // or emptied.
         const isContinued = isCovered || (fresh && sameTerm(table.copyTerm(slot), term))
         const isEqual = this.#isEqual(check) ?? (isContinued && table.isCopyComplete(slot))
+        const before = isEqual ? null : streams.currentCopyOf(slot)
         if (!isCovered) streams.cover(slot, receiver, term)
         if (isEqual) this.#markEqual(term, slot)
         else if (!isContinued || table.isCopyComplete(slot)) {
           if (isContinued) this.differedTotal++
-          this.#replace(slot)
+          this.#replace(slot, before)
         }
       }
     })
@@ -324,7 +328,7 @@ export class LocalReplicas implements ReceiverEvents {
       const { slot } = check
       if (!streams.covers(slot, receiver, term) || streams.declined.has(slot)) continue
       if (this.#isEqual(check) ?? true) this.#markEqual(term, slot)
-      else if (!this.#context.table.isInSync(slot)) this.#replace(slot)
+      else if (!this.#context.table.isInSync(slot)) this.#replace(slot, streams.currentCopyOf(slot))
     }
     receiver.statusChanged()
   }
@@ -332,11 +336,14 @@ export class LocalReplicas implements ReceiverEvents {
   #markEqual(term: Term, slot: number): void {
     this.#streams.declined.delete(slot)
     this.#context.table.markInSync(slot, term)
+    this.#streams.old.release(slot)
   }
 
-  #replace(slot: number): void {
+  /** Empties the slot for a snapshot. `copy` describes the entries that it has now. */
+  #replace(slot: number, copy: Copy | null): void {
     this.replacedEntriesTotal += this.#context.store.slotEntries(slot)
-    this.#streams.empty(slot)
+    if (copy?.isComplete && this.#context.partition === 'refuse') this.#streams.old.keep(slot, copy)
+    else this.#streams.empty(slot)
   }
 
   /**

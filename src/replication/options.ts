@@ -252,6 +252,11 @@ export const IN_SYNC_BEFORE_DELETE_MS = 500
  * longer pauses.
  */
 export const DELETED_ENTRIES_PER_TURN = 512
+/**
+ * The size of the buffers that hold an old copy in memory. One turn of the event loop puts about
+ * this much back into the store. Higher: longer pauses.
+ */
+export const OLD_COPY_PART_BYTES = 32 * 1024
 
 // Transfer of ownership
 

@@ -162,7 +162,7 @@ export class Replication {
     const transfer = new OwnershipTransfer(context, replicas, streams, sets)
     const conflicts = new Conflicts(context, { evict: (entry, slot) => this.#primaryWrites.evictConflict(entry, slot) })
     const routingTables = new RoutingTableBroadcast(context, transfer, conflicts)
-    const isClaimed = (slot: number): boolean => this.#failover.hasBetterCopy(slot)
+    const isClaimed = (slot: number): boolean => streams.old.returning.has(slot) || this.#failover.hasBetterCopy(slot)
     const pressure = this.#pressure
     const ackWaiters = new AckWaiters(options.clock, replicas, this.#table, sets)
     const unassigned = new UnassignedCopies(context, { streams, replicas, sets, ackWaiters, isClaimed })
@@ -626,6 +626,7 @@ export class Replication {
     this.#evictions.close()
     this.#pressure.close()
     this.#inbox.close()
+    this.#streams.old.close()
     this.#context.discards.close()
     this.#routingTables.close()
   }

@@ -60,6 +60,8 @@ import {
   GROWTH_BYTES_PER_STEP,
   HEADROOM_SHARE,
   INDEX_STEPS,
+  KEPT_PREFIX_RULES,
+  KEPT_TAG_RULES,
   MAX_SEGMENT_BYTES,
   MIN_SEGMENT_BYTES,
   OVERDRAWN_BYTES,
@@ -110,6 +112,7 @@ const TAG_STEPS = 256
 
 export class SlabStore implements Store {
   log: StoreLog | null = null
+  keepsRules = false
   growthBytes = 0
   readonly epochs: AccessEpochs = new AccessEpochs()
   readonly unit: AtomicUnit = new AtomicUnit()
@@ -432,6 +435,10 @@ export class SlabStore implements Store {
     return this.#indexes.arena.limitGranules * GRANULE_BYTES
   }
 
+  get unallocatedBytes(): number {
+    return this.capacityBytes - this.#indexes.arena.takenBytes
+  }
+
   get headroomBytes(): number {
     return Math.floor(this.capacityBytes * HEADROOM_SHARE)
   }
@@ -724,7 +731,13 @@ export class SlabStore implements Store {
     if (isOverfull) tagRules.forget(Number.NEGATIVE_INFINITY, stampMs)
   }
 
+  get hasManyRules(): boolean {
+    const { rules, tagRules } = this.#indexes
+    return rules.prefixes.size > KEPT_PREFIX_RULES || tagRules.size > KEPT_TAG_RULES
+  }
+
   forgetRules(nowMs: number, keepsOld: boolean = false): void {
+    if (this.keepsRules) return
     const oldMs = keepsOld ? Number.NEGATIVE_INFINITY : this.#agedMs(nowMs, RULE_MS)
     const spreadMs = this.#agedMs(nowMs, MIN_RULE_MS)
     const { invisible, rules, tagRules } = this.#indexes

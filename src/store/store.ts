@@ -290,6 +290,9 @@ export interface Store {
   /** The part of the memory limit that is available for entries and their indexes, in bytes. */
   readonly capacityBytes: number
 
+  /** The part of `capacityBytes` that the store has not taken from the system. O(1). */
+  readonly unallocatedBytes: number
+
   /**
    * The bytes that a member keeps free if it stores replicas, so that it can accept the replicated
    * writes that are still in flight.
@@ -526,6 +529,12 @@ export interface Store {
    * rules covered. With `keepsOld`, rules are forgotten only if there are too many.
    */
   forgetRules(nowMs: number, keepsOld?: boolean): void
+
+  /** While this is set, `forgetRules` does nothing. Clear it if `hasManyRules` is true. */
+  keepsRules: boolean
+
+  /** Whether there are so many invalidation rules that the oldest ones should be forgotten. */
+  readonly hasManyRules: boolean
 
   setEvictionPolicy(policy: EvictionPolicy): void
 

@@ -34,6 +34,10 @@ export class TagRules {
     return this.#byHash.size >= MAX_TAG_RULES
   }
 
+  get size(): number {
+    return this.#byHash.size
+  }
+
   /**
    * Whether the table has more than twice the number of tag rules that clients may create
    * (`MAX_TAG_RULES`). Clients cannot cause that, even if both sides of a network partition fill

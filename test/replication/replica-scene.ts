@@ -10,6 +10,7 @@ import { HybridClock } from '../../src/model/hybrid-clock.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
 import { ClusterView, type Term } from '../../src/placement/index.ts'
+import type { Context } from '../../src/replication/core/context.ts'
 import { encodeSlotSet } from '../../src/replication/core/messages.ts'
 import { LocalReplicas } from '../../src/replication/local-replicas.ts'
 import { Evictions } from '../../src/replication/memory/evictions.ts'
@@ -20,6 +21,7 @@ import { Replicas } from '../../src/replication/replicas/replicas.ts'
 import { ReplicaState, ReplicationSender } from '../../src/replication/stream/sender.ts'
 import { SlotStreams } from '../../src/replication/stream/slot-streams.ts'
 import { UnassignedCopies } from '../../src/replication/unassigned-copies.ts'
+import type { Store } from '../../src/store/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import {
   contextOf,
@@ -40,10 +42,11 @@ export const EARLIER = term('one', 100)
 export const LATER = term('other', 200)
 
 export class Scene {
-  readonly clock = new FakeClock()
-  readonly hybrid = new HybridClock(this.clock)
-  readonly store = newStore()
-  readonly network = new FakeNetwork(this.clock)
+  readonly clock: FakeClock
+  readonly hybrid: HybridClock
+  readonly store: Store
+  readonly context: Context
+  readonly network: FakeNetwork
   readonly table = newTable()
   readonly localReplicas: LocalReplicas
   readonly streams: SlotStreams
@@ -55,8 +58,13 @@ export class Scene {
   isDeletable = true
   readonly #primaries = new Map<string, ReplicationSender>()
 
-  constructor() {
+  constructor(given: Partial<Context> & { clock?: FakeClock; store?: Store } = {}) {
+    this.clock = given.clock ?? new FakeClock()
+    this.store = given.store ?? newStore()
+    this.hybrid = new HybridClock(this.clock)
+    this.network = new FakeNetwork(this.clock)
     const context = contextOf({
+      ...given,
       self: () => peer('me'),
       clock: this.clock,
       hybrid: this.hybrid,
@@ -79,6 +87,7 @@ export class Scene {
     const rules = { invalidate: () => {} }
     const isClaimed = (): boolean => this.isClaimed
     this.streams = streams
+    this.context = context
     const ackWaiters = new AckWaiters(this.clock, replicas, this.table, NO_SETS)
     this.unassigned = new UnassignedCopies(context, { streams, replicas, sets: NO_SETS, ackWaiters, isClaimed })
     // The tests call `review` themselves.

@@ -68,6 +68,7 @@ export const NOT_QUICK = [
   'test/protocols/resp/turns.test.ts',
   'test/protocols/slow-clients.test.ts',
   'test/protocols/text/limits.test.ts',
+  'test/replication/stream/old-copies.test.ts',
   'test/store/free-memory.test.ts',
   'test/store/indexes/sorted-index.test.ts',
   'test/store/slab-store.test.ts',

@@ -25,7 +25,14 @@ export interface Selection {
   readonly remove?: (entry: Entry) => void
 }
 
+/** Sees the entries of a discard before they are removed. It must not change the store. */
+interface Observer {
+  readonly visit: (entry: Entry) => void
+  readonly done: () => void
+}
+
 interface Discard {
+  readonly observer: Observer | undefined
   /** Selects the entries to remove. If `null`, all entries of the slot are removed in one step. */
   readonly selection: Selection | null
   /**
@@ -60,18 +67,21 @@ export class Discards {
    * of them if it is `null`. If `selection` is `null`, the caller must call `finish` before it
    * stores another entry in the slot.
    */
-  begin(slot: number, selection: Selection | null = null): void {
+  begin(slot: number, selection: Selection | null = null, observer?: Observer): void {
     const entries = this.#store.slotEntries(slot)
     // The removal of the slot's entries is logged to disk even if the slot is empty in memory,
     // because the disk may still have expired entries. After a restart, those entries would be
     // loaded again, and could hide later entries of the slot that have lower versions.
     if (selection === null) this.#store.log?.slotDropped(slot)
-    if (entries === 0) return
+    if (entries === 0) {
+      observer?.done()
+      return
+    }
     const { ms, counter } = this.#store.highestStamp
     const newestMs = this.#store.slotNewestMs(slot)
     const until = { ms: newestMs, counter: newestMs < ms ? MAX_COUNTER : counter }
     const discard = { selection: selection ?? (entries > SLOT_ENTRIES_PER_TURN ? ALL : null), until, position: null }
-    this.#pending.set(slot, [...(this.#pending.get(slot) ?? []), discard])
+    this.#pending.set(slot, [...(this.#pending.get(slot) ?? []), { ...discard, observer }])
     this.slots.add(slot)
     this.#continue()
   }
@@ -99,12 +109,22 @@ export class Discards {
   #step(slot: number): void {
     const discards = this.#pending.get(slot) as Discard[]
     const discard = discards[0] as Discard
-    if (discard.selection === null) this.#examinedInTurn += 1 + this.#store.dropSlot(slot, Number.POSITIVE_INFINITY)
+    if (discard.selection === null) this.#examinedInTurn += 1 + this.#removeAll(slot, discard)
     else this.#removeSelected(slot, discard, discard.selection)
-    if (discard.position === null) discards.shift()
+    if (discard.position === null) discards.shift()?.observer?.done()
     if (discards.length > 0) return
     this.#pending.delete(slot)
     this.slots.delete(slot)
+  }
+
+  #removeAll(slot: number, { observer }: Discard): number {
+    if (observer !== undefined) {
+      this.#store.scanSlot(slot, null, (entry) => {
+        observer.visit(entry)
+        return true
+      })
+    }
+    return this.#store.dropSlot(slot, Number.POSITIVE_INFINITY)
   }
 
   #removeSelected(slot: number, discard: Discard, { selects, remove }: Selection): void {
@@ -112,7 +132,10 @@ export class Discards {
     const selected: Entry[] = []
     let examined = 0
     const examine = (entry: Entry): boolean => {
-      if (compareStamps(entry, discard.until) <= 0 && selects(entry)) selected.push(entry.copy(false))
+      if (compareStamps(entry, discard.until) <= 0 && selects(entry)) {
+        discard.observer?.visit(entry)
+        selected.push(entry.copy(false))
+      }
       return ++examined < DELETED_ENTRIES_PER_TURN
     }
     discard.position = store.scanSlot(slot, discard.position, examine, DELETED_ENTRIES_PER_TURN)

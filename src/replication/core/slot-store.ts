@@ -24,6 +24,7 @@ export interface SlotStore {
   ownSlots: SlotSet
   yieldingBytes: number
   readonly capacityBytes: number
+  readonly unallocatedBytes: number
   readonly headroomBytes: number
   readonly freeBytes: number
   readonly roomBytes: number
@@ -68,6 +69,8 @@ export interface SlotStore {
   }
   invalidateTags(rules: readonly TagRule[], nowMs: number): void
   forgetRules(nowMs: number, keepsOld: boolean): void
+  keepsRules: boolean
+  readonly hasManyRules: boolean
 }
 
 /**

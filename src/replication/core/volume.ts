@@ -17,7 +17,7 @@ import { RECORD_COPIES_MS } from '../options.ts'
 import type { InSyncSets } from '../replicas/in-sync-sets.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
 import type { Context } from './context.ts'
-import { decodeSlotStatus, encodeSlotStatus, type SlotStatus } from './messages.ts'
+import { type Copy, decodeSlotStatus, encodeSlotStatus, type SlotStatus } from './messages.ts'
 import { addToGroup } from './slot-table.ts'
 
 export class Volume {
@@ -69,7 +69,8 @@ export class Volume {
       this.#sets.restored(slot, inSync, since === 'running' ? 'crashed' : since)
     }
     if (copy === null) return
-    const position = this.#positionOf(slots, copy.position)
+    // No stream has updated a copy that is recorded as restored, so its position is exact.
+    const position = copy.isRestored ? copy.position : this.#positionOf(slots, copy.position)
     hybrid.observe(position)
     for (const slot of slots) {
       table.copyRestored(slot, copy.term, copy.isComplete && isIntact)
@@ -114,13 +115,17 @@ export class Volume {
     this.#record(SlotSet.all())
   }
 
-  #record(slots: SlotSet): void {
+  /** The copy of the slot that a restart would load. */
+  #copyOnDisk(slot: number): Copy | null {
     const { discards, store, table } = this.#context
+    if (store.log?.held.has(slot)) return { ...(this.#streams.old.of(slot) as Copy), isRestored: true }
+    return discards.slots.has(slot) && !table.isCopyComplete(slot) ? null : this.#streams.currentCopyOf(slot)
+  }
+
+  #record(slots: SlotSet): void {
+    const { store, table } = this.#context
     if (store.log === null || slots.size === 0) return
-    const statusOf = (slot: number): SlotStatus => {
-      const status = this.statusOf(slot)
-      return discards.slots.has(slot) && !table.isCopyComplete(slot) ? { ...status, copy: null } : status
-    }
+    const statusOf = (slot: number): SlotStatus => ({ ...this.statusOf(slot), copy: this.#copyOnDisk(slot) })
     const record = encodeSlotStatus(slots, statusOf)
     store.log.writeCopies(record, slots.size === SLOT_COUNT)
     table.changedCopies.removeAll(slots.copy())

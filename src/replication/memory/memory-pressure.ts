@@ -98,6 +98,7 @@ export class MemoryPressure {
    * Called after each write of a client, on the primary and on replicas. O(1).
    */
   onWrite(): void {
+    this.#streams.old.yieldMemory()
     const { store } = this.#context
     if (this.#isRestoring || store.freeBytes >= store.headroomBytes) return
     this.#isRestoring = true
@@ -106,6 +107,7 @@ export class MemoryPressure {
 
   /** Starts evictions if the store is full. Called after each entry of a snapshot. */
   onSnapshot(): void {
+    this.#streams.old.yieldMemory()
     if (this.#context.store.freeBytes <= 0) this.#roundLater()
   }
 
@@ -154,6 +156,7 @@ export class MemoryPressure {
    * changed recently. The memory use of all slot copies is then measured again.
    */
   tick(hasChanged: boolean): void {
+    this.#streams.old.tick()
     const { store } = this.#context
     if (hasChanged || store.yieldingBytes + this.#obsoleteBytes > 0) this.#measure()
     if (store.freeBytes <= 0 || store.roomBytes < store.yieldingBytes) this.#roundLater()

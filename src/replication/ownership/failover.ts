@@ -395,6 +395,7 @@ export class Failover {
     const [waitingSlots, awaited] = [new SlotSet(), new Set<string>()]
     const { name } = self()
     for (const slot of round.slots.copy().retainAll(this.#unownedSlots)) {
+      if (this.#parts.streams.old.returning.has(slot)) continue
       const answers = [...(round.answers.get(slot) ?? []), { name, ...this.#parts.volume.statusOf(slot) }]
       const verdict = judge(answers, circumstances)
       const offers = answers.filter((answer): answer is Answer & Offer => answer.copy !== null)
@@ -600,6 +601,12 @@ export class Failover {
       const { known, copy, isLost } = takeover
       if (table.term(slot) !== known || !this.#unownedSlots.has(slot)) takeovers.delete(slot)
       else if (count < MAX_TAKEN_SLOTS) {
+        if (!streams.old.putBack(slot)) continue
+        // The chosen copy was lost meanwhile, so the next round must choose again.
+        if (copy?.isComplete && !table.isCopyComplete(slot)) {
+          takeovers.delete(slot)
+          continue
+        }
         // Without a usable copy, the slot starts empty, and leftover entries are removed. As an
         // exception, the only member of a cluster keeps the entries that it could load from damaged
         // files.

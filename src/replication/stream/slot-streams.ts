@@ -12,6 +12,7 @@ import { type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import type { Copy } from '../core/messages.ts'
+import { OldCopies, type OldCopyContext } from './old-copies.ts'
 import type { ReplicationReceiver } from './receiver.ts'
 
 export class SlotStreams {
@@ -20,6 +21,7 @@ export class SlotStreams {
    * member has declined the snapshot, or it has lost entries of the slot since the snapshot began.
    */
   readonly declined = new SlotSet()
+  readonly old: OldCopies
   readonly #context: Pick<Context, 'discards' | 'hybrid' | 'table'>
   readonly #streams: (ReplicationReceiver | null)[] = new Array(SLOT_COUNT).fill(null)
   /**
@@ -39,7 +41,8 @@ export class SlotStreams {
    */
   readonly #transferredMs = new Float64Array(SLOT_COUNT)
 
-  constructor(context: Pick<Context, 'discards' | 'hybrid' | 'table'>) {
+  constructor(context: OldCopyContext) {
+    this.old = new OldCopies(context, this)
     this.#context = context
   }
 
@@ -53,11 +56,12 @@ export class SlotStreams {
     this.#context.table.copyFollows(slot, term)
   }
 
-  /** Deletes the copy of the slot and its entries. */
+  /** Deletes the copy of the slot and its entries, and its old copy. */
   discard(slot: number): void {
     this.end(slot)
     this.#context.table.copyDeleted(slot)
     this.#context.discards.begin(slot)
+    this.old.release(slot)
   }
 
   /**
@@ -66,6 +70,7 @@ export class SlotStreams {
    * current replication stream are kept.
    */
   empty(slot: number, keepsStreamed: boolean = false): void {
+    if (this.old.returning.has(slot)) return
     const keptFromStampMs = this.#streamedFromStampMs[slot] as number
     this.#context.table.copyIncomplete(slot)
     this.#context.discards.begin(slot, keepsStreamed ? { selects: ({ ms }) => ms < keptFromStampMs } : null)
@@ -93,7 +98,12 @@ export class SlotStreams {
     this.#context.table.changedCopies.add(slot)
   }
 
+  /** The copy that this member offers in a failover: its old copy, or else its current one. */
   copyOf(slot: number): Copy | null {
+    return this.old.of(slot) ?? this.currentCopyOf(slot)
+  }
+
+  currentCopyOf(slot: number): Copy | null {
     const { hybrid, table } = this.#context
     const term = table.copyTerm(slot)
     if (term === null) return null

@@ -494,6 +494,20 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'silent-replica.test.ts',
     test: 'after a step back of all clocks, the silent replica still counts as behind',
   },
+  'old-copy-deleted': {
+    consequence: 'a store loses a whole slot if its primary is lost while the replica catches up',
+    rewrites: [
+      { file: 'replication/local-replicas.ts', find: "this.#context.partition === 'refuse'", replace: 'false' },
+    ],
+    file: 'old-copies.test.ts',
+    test: 'the old copy in memory takes over',
+  },
+  'snapshot-replaces-old-copy': {
+    consequence: 'a replica that restarts while it catches up has only a part of the slot on its volume',
+    rewrites: [{ file: 'persistence/snapshot.ts', find: ' && !this.#log.held.has(this.#slot)', replace: '' }],
+    file: 'old-copies.test.ts',
+    test: 'the old copy takes over after a due snapshot and a power cut',
+  },
   'full-replica-ignored': {
     consequence: 'a primary accepts entries that its replica cannot store, and a rolling update loses them',
     rewrites: [{ file: 'replication/stream/sender.ts', find: 'this.memory.reported(ack.memory)', replace: '' }],
