@@ -76,7 +76,7 @@
   labels: { severity: warning }
   annotations:
     summary: A full member cannot store writes or replicas.
-    description: "{{ $labels.pod }} refuses {{ $value | humanize }} writes or copies of slots a second. It or another member is full, and the eviction policy does not allow it to evict entries."
+    description: "{{ $labels.pod }} refuses {{ $value | humanize }} writes or copies of slots a second. It or another member is full, and may not evict entries for them."
 - alert: JackdawRequestsTimingOut
   expr: sum by (pod) (rate(jackdaw_forwarded_request_timeouts_total{<selector>}[5m])) > 0
   for: 5m

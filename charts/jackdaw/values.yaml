@@ -41,7 +41,8 @@ logLevel: info
 # -- Other options of the server, such as `evictionPolicy: allkeys-lru`. Allowed: evictionPolicy,
 # maxKeyBytes, maxValueBytes, maxBodyBytes, maxInputBytes, maxClients, outputBufferLimitBytes,
 # idleTimeoutMs, forwardTimeoutMs, maxStaleMs, ack, unshardedDatabases, notifyKeyspaceEvents,
-# partition, startWaitMs, slowRequestMs, protectedMode, httpTls, respTls, clusterTls, textTls, grpcTls.
+# partition, startWaitMs, maxAbsenceMs, slowRequestMs, protectedMode, httpTls, respTls, clusterTls,
+# textTls, grpcTls.
 # Protected mode is off, because all clients of a pod come from other machines: without passwords,
 # everybody who reaches the Service can read and write.
 options: { protectedMode: "off" }

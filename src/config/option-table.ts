@@ -435,7 +435,8 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
       'How long an absent member is expected back. Until then, the copies that replace its copies use only free memory. After a stop of all members, ' +
       'a cache (`partition=serve`) waits this long for the data directories that it needs. A store (`refuse`) waits without a limit.',
     higher: 'a member that returns late costs no keys; a full cache has fewer copies for longer',
-    lower: 'missing copies are replaced earlier, by evictions; a cache starts earlier without the keys of a late member',
+    lower:
+      'missing copies are replaced earlier, by evictions; a cache starts earlier without the keys of a late member',
   },
   maxMemoryBytes: {
     type: { kind: 'size', min: MIB, max: 1024 * GIB },

@@ -11,7 +11,7 @@ import type { Candidate, DiscoverySnapshot } from '../discovery/index.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Destination, Member, Swim } from '../membership/index.ts'
 import { isLive } from '../model/member-state.ts'
-import { ClusterView, NO_GENERATION, type Presence, RingMembers } from '../placement/index.ts'
+import { AwaitedMembers, ClusterView, NO_GENERATION, type Presence, RingMembers } from '../placement/index.ts'
 import type { ListedVoters, Members } from '../replication/index.ts'
 import type { FeatureLevel } from './feature-level.ts'
 import { MAX_UNKNOWN_PROCESSES, NOT_RUNNING_MS, UNKNOWN_PROCESS_MS } from './options.ts'
@@ -44,6 +44,7 @@ export class ClusterMembers implements Members {
   readonly #clock: Clock
   readonly #membership: Swim
   readonly #ring: RingMembers
+  readonly #awaited: AwaitedMembers
   readonly #voters: VoterList
   /** UIDs of deleted pods. */
   readonly #deletedUids = new Set<string>()
@@ -62,6 +63,7 @@ export class ClusterMembers implements Members {
    * failover would discard the entries from disk that only a single member may keep.
    */
   #isViewLoaded = false
+  #viewedAwaited = ''
 
   constructor(options: ClusterMembersOptions, clock: Clock, membership: Swim) {
     this.#options = options
@@ -69,6 +71,8 @@ export class ClusterMembers implements Members {
     this.#membership = membership
     this.#ring = new RingMembers(options.rejoinGraceMs)
     this.#ring.memberUp(options.name, false)
+    this.#awaited = new AwaitedMembers(options.maxAbsenceMs)
+    this.#awaited.memberUp(options.name)
     this.#voters = new VoterList({
       membership,
       usesKubernetes: options.usesKubernetes,
@@ -80,18 +84,21 @@ export class ClusterMembers implements Members {
 
   memberUp(name: string, decommissioned: boolean): void {
     this.#ring.memberUp(name, decommissioned)
+    this.#awaited.memberUp(name)
     this.#voters.memberUp(name)
   }
 
   memberDown(member: Member): void {
     const absence = member.meta.decommissioned ? 'for-good' : this.isConfirmedGone(member) ? 'stopped' : 'crashed'
     this.#ring.memberDown(member.name, absence, this.#clock.now())
+    this.#awaited.memberDown(member.name, member.meta.decommissioned, this.#clock.now())
   }
 
   discovered(snapshot: DiscoverySnapshot): void {
     this.#snapshot = snapshot
     this.#voters.discovered(snapshot, this.#clock.now())
     if (!snapshot.isLoaded) return
+    this.#awaited.discovered(snapshot.wanted, this.#clock.now())
     this.#discoveredMs = Math.min(this.#discoveredMs, this.#clock.now())
     if (this.#options.usesKubernetes) this.#ring.setExpectedMembers((name) => !snapshot.wanted.includes(name))
   }
@@ -107,11 +114,14 @@ export class ClusterMembers implements Members {
   }
 
   /**
-   * Whether the cluster view must be recomputed, because an absent member's grace period has ended
-   * and the member has dropped off the hash ring. No event reports this, so the caller polls.
+   * Whether the cluster view must be recomputed, because an absent member has dropped off the hash
+   * ring or is no longer awaited. No event reports this, so the caller polls.
    */
   isViewOutdated(): boolean {
-    return this.#ring.names(this.#clock.now()).join() !== this.#viewedNames
+    return (
+      this.#ring.names(this.#clock.now()).join() !== this.#viewedNames ||
+      this.#awaitedNames().join() !== this.#viewedAwaited
+    )
   }
 
   /**
@@ -137,12 +147,15 @@ export class ClusterMembers implements Members {
     const names = this.#ring.names(nowMs)
     this.#viewedNames = names.join()
     this.#isViewLoaded = this.#snapshot.isLoaded
+    const awaited = this.#awaitedNames()
+    this.#viewedAwaited = awaited.join()
     this.view = new ClusterView({
       ringNames: names.filter((name) => !unsupported.has(name)),
       present,
       confirmedGone,
       missing: this.#ring.missing(nowMs),
       overdue: this.#ring.overdue(),
+      awaited,
       expected: this.unknown(),
       isScaledDown: (name) => this.#ring.isUnwanted(name),
       runningCount: this.#snapshot.candidates.filter(({ isStopped }) => !isStopped).length,
@@ -224,6 +237,10 @@ export class ClusterMembers implements Members {
 
   #areLive(names: readonly string[]): boolean {
     return names.every((name) => this.view.generationOf(name) !== undefined)
+  }
+
+  #awaitedNames(): string[] {
+    return this.#awaited.names(this.#clock.now(), (name) => this.#ring.isUnwanted(name))
   }
 
   #isUnknownTooLong(id: string): boolean {

@@ -1,6 +1,8 @@
 /**
  * The public interface of placement: preference order, quorum and terms. All functions are pure.
  */
+export { AwaitedMembers } from './awaited-members.ts'
+export type { Ring } from './ring.ts'
 export { type Absence, RingMembers } from './ring-members.ts'
 export {
   ballotOf,

@@ -36,6 +36,8 @@ export interface ViewInput {
    * return. Default: none.
    */
   readonly overdue?: Iterable<string>
+  /** The absent members that are expected back soon (`awaited-members.ts`). Default: none. */
+  readonly awaited?: Iterable<string>
   /**
    * Further members that discovery expects and that may be running, even if this member has never
    * met them. Default: none.
@@ -69,6 +71,8 @@ export type Quorum = 'most' | 'half' | 'few'
 
 export class ClusterView {
   readonly ring: Ring
+  /** The ring as it would be after the return of the awaited members. */
+  readonly awaitedRing: Ring
   /** The ring as it would be after the return of all absent members. */
   readonly fullRing: Ring
   readonly replicas: number
@@ -87,7 +91,8 @@ export class ClusterView {
 
   constructor(input: ViewInput) {
     this.ring = Ring.of(input.ringNames, input.zoneOf)
-    this.fullRing = Ring.of([...this.ring.names, ...(input.overdue ?? [])], input.zoneOf)
+    this.awaitedRing = Ring.of([...this.ring.names, ...(input.awaited ?? [])], input.zoneOf)
+    this.fullRing = Ring.of([...this.awaitedRing.names, ...(input.overdue ?? [])], input.zoneOf)
     this.replicas = input.replicas
     for (const member of input.present) this.#present.set(member.name, member)
     this.#confirmedGone = new Set(input.confirmedGone)
@@ -133,13 +138,9 @@ export class ClusterView {
     return Math.min(this.replicas + 1, this.ring.names.length)
   }
 
-  isAssigned(slot: number, name: string): boolean {
-    return this.ring.rank(slot, name, this.copyCount) < this.copyCount
-  }
-
-  isAssignedIfAllReturn(slot: number, name: string): boolean {
-    const copyCount = Math.min(this.replicas + 1, this.fullRing.names.length)
-    return this.fullRing.rank(slot, name, copyCount) < copyCount
+  isAssigned(slot: number, name: string, ring: Ring = this.ring): boolean {
+    const copyCount = Math.min(this.replicas + 1, ring.names.length)
+    return ring.rank(slot, name, copyCount) < copyCount
   }
 
   /**

@@ -14,7 +14,7 @@ import type { Failover } from './ownership/failover.ts'
 export interface LifecycleParts {
   readonly conflicts: Pick<Conflicts, 'isPending'>
   readonly failover: Pick<Failover, 'failedOverTotal'>
-  readonly pressure: Pick<MemoryPressure, 'refusedTotal'>
+  readonly pressure: Pick<MemoryPressure, 'refusedTotal' | 'isPostponed'>
 }
 
 export class Lifecycle {
@@ -39,17 +39,21 @@ export class Lifecycle {
 
   /**
    * Whether all slot copies that are assigned to this member are in sync, so that it can become
-   * ready. There is one exception: if this member has taken over slots in a failover and has also
-   * refused copies for lack of memory, the copies need not be in sync. Without the exception, a
+   * ready. If this member has taken over slots in a failover and has also
+   * refused copies for lack of memory, the copies need not be in sync. Otherwise a
    * cluster whose memory is full would never become ready after all its members have restarted.
+   *
+   * If any key may be evicted, this member does not wait for optional copies that do not fit. It
+   * can still make room for them when their primary stops.
    */
   hasAssignedCopies(): boolean {
-    const { table } = this.#context
+    const { store, table } = this.#context
     const [self, view] = [this.#context.self().name, this.#context.view()]
     const waits = this.#parts.failover.failedOverTotal === 0 || this.#parts.pressure.refusedTotal === 0
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (table.holds(slot)) continue
       if (table.unowned.has(slot)) return false
+      if (store.evictsAnyKey && this.#parts.pressure.isPostponed(slot)) continue
       if (waits && view.isAssigned(slot, self) && !table.isInSync(slot)) return false
     }
     return true

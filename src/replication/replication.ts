@@ -509,6 +509,8 @@ export class Replication {
   setView(view: ClusterView): void {
     this.#view = view
     this.#localReplicas.markSilentOutOfSync(this.#context.clock.now())
+    // Whether a replica may evict for a snapshot depends on who is absent or leaving.
+    for (const sender of this.#replicas.all()) sender.retrySnapshots()
     this.#replicas.markDirty()
     this.#failover.markDirty()
     this.#routesSoon()

@@ -19,6 +19,7 @@ const LIMIT_BYTES = 2 * MIB
 const VALUE = 'x'.repeat(2000)
 /** About the number of values that fill three members, with two copies of each. */
 const CAPACITY = 1000
+const MAX_ABSENCE_MS = 170_000
 const EXPIRING: Change = { expiry: ExpiryMode.In, expiryMs: 3_600_000 }
 
 const slotOfKey = (key: string): number => slotOf(Buffer.from(key))
@@ -33,7 +34,11 @@ class Scene {
   readonly run: Cluster
 
   constructor(evictionPolicy: EvictionPolicy = 'allkeys-lhd', limitsBytes = [LIMIT_BYTES, LIMIT_BYTES, LIMIT_BYTES]) {
-    this.run = cluster({ nodes: limitsBytes.length, seed: 1, node: { evictionPolicy, maxMemoryBytes: LIMIT_BYTES } })
+    this.run = cluster({
+      nodes: limitsBytes.length,
+      seed: 1,
+      node: { evictionPolicy, maxMemoryBytes: LIMIT_BYTES, maxAbsenceMs: MAX_ABSENCE_MS },
+    })
     for (const [i, maxMemoryBytes] of limitsBytes.entries()) this.run.start(`jackdaw-${i}`, { maxMemoryBytes })
     this.run.untilAgreed()
     this.run.clock.advance(15_000)
@@ -81,6 +86,25 @@ class Scene {
   /** The keys that their primaries have. Does not count as a read. */
   stored(keys: readonly string[]): string[] {
     return keys.filter((key) => has(this.primaryOf(key), key))
+  }
+
+  /** The number of keys that have at least two copies. */
+  replicated(keys: readonly string[]): number {
+    return keys.filter((key) => this.members.filter((member) => has(member, key)).length > 1).length
+  }
+
+  /** Writes keys with a time to live, and returns those that were not evicted. */
+  fill(count: number, prefix: string = 'key'): string[] {
+    const keys = keysOf(prefix, count)
+    this.write(keys, EXPIRING)
+    return this.stored(keys)
+  }
+
+  /** Ends a member, and waits until the others have had time to replace its copies. */
+  remove(name: string, how: 'drained' | 'crashed' = 'drained'): void {
+    if (how === 'crashed') this.run.kill(name)
+    else this.run.stop(name, () => {})
+    this.run.clock.advance(60_000)
   }
 
   total(name: 'refusedTotal' | 'differedTotal' | 'snapshotEntriesTotal'): number {
@@ -199,6 +223,81 @@ test('noeviction: copies that stand in for an absent member yield to writes, and
   scene.run.untilReady()
   scene.run.untilAgreed()
   assert.is(scene.stored([...keys, ...later]).length, keys.length + later.length)
+})
+
+for (const [policy, how, prefix] of [
+  ['allkeys-lhd', 'drained', 'key'],
+  ['allkeys-lhd', 'crashed', 'key'],
+  ['volatile-lru', 'drained', 'key'],
+  ['allkeys-lhd', 'drained', '{tag}'],
+] as const) {
+  test(`a full cache loses no key while a ${how} member is away, or when it returns (${policy}, ${prefix})`, () => {
+    const scene = new Scene(policy)
+    const keys = scene.stored([...scene.fill(CAPACITY / 2, prefix), ...scene.fill(CAPACITY, 'other')])
+    const { name } = scene.primaryOf('{tag}')
+    scene.remove(name, how)
+    scene.run.start(name)
+    scene.run.untilAgreed()
+    scene.run.clock.advance(15_000)
+    assert.is(scene.replicated(keys), keys.length)
+  })
+}
+
+test('optional copies use free memory, and are dropped before a key is evicted', () => {
+  const scene = new Scene()
+  const keys = scene.fill(0.7 * CAPACITY)
+  scene.remove('jackdaw-2')
+  const before = scene.replicated(keys)
+  assert.ok(before > keys.length / 2, `${before} keys have two copies`)
+  const later = keysOf('later', 0.15 * CAPACITY)
+  assert.equal(statesOf(scene.write(later, { ack: AckMode.Replica })), ['done'])
+  assert.ok(scene.replicated(keys) < before)
+  assert.equal([scene.stored(keys).length, scene.replicated(later)], [keys.length, later.length])
+})
+
+test('a full substitute keeps the writes that it has confirmed', () => {
+  const scene = new Scene()
+  scene.fill(2 * CAPACITY)
+  scene.remove('jackdaw-2')
+  const later = keysOf('later', CAPACITY / 2)
+  assert.equal(statesOf(scene.write(later, { ack: AckMode.Replica })), ['done'])
+  assert.is(scene.replicated(later), scene.stored(later).length)
+})
+
+for (const [when, endWait] of Object.entries({
+  'after `maxAbsenceMs`': (run: Cluster) => run.clock.advance(MAX_ABSENCE_MS - 60_000),
+  'after a scale-down': (run: Cluster) => run.platform.scale(2),
+})) {
+  test(`full members evict for the copies of an absent member ${when}`, () => {
+    const scene = new Scene()
+    const keys = scene.fill(2 * CAPACITY)
+    scene.remove('jackdaw-2')
+    assert.is(scene.stored(keys).length, keys.length)
+    endWait(scene.run)
+    scene.run.clock.advance(15_000)
+    assert.is(scene.replicated(keys), scene.stored(keys).length)
+  })
+}
+
+test('a member that starts during an absence becomes ready, and no key is evicted for it', () => {
+  const scene = new Scene()
+  const keys = scene.fill(2 * CAPACITY)
+  scene.remove('jackdaw-2')
+  scene.run.platform.scale(4)
+  scene.run.start('jackdaw-3', { maxMemoryBytes: 0.9 * LIMIT_BYTES })
+  scene.run.untilReady()
+  scene.run.clock.advance(30_000)
+  assert.is(scene.stored(keys).length, keys.length)
+})
+
+test('a member that stops during an absence transfers the slots whose copies were declined', () => {
+  const scene = new Scene()
+  scene.fill(2 * CAPACITY)
+  scene.remove('jackdaw-2')
+  scene.run.clock.advance(40_000)
+  scene.run.stop('jackdaw-1', () => {})
+  const { node } = scene.run.instance('jackdaw-0')
+  scene.run.runUntil(() => node.stats().replication.primarySlots === SLOT_COUNT, 10_000, 'the transfer')
 })
 
 /** Runs operations like a script at their primary. Returns whether all have succeeded. */

@@ -52,6 +52,7 @@ replicas: copies
 unsharded-databases: options.unshardedDatabases
 partition: options.partition
 start-wait-ms: options.startWaitMs
+max-absence-ms: options.maxAbsenceMs
 data-dir: persistence.enabled
 persist-sync: persistence.sync
 max-memory-bytes: maxMemoryBytes

@@ -8,11 +8,14 @@
  * the most memory. Snapshots may fill the headroom without an eviction: a restarted member must
  * hold the same entries as before.
  *
+ * A stand-in copy is one that this member keeps only in place of an absent member. For the first
+ * `maxAbsenceMs` of the absence, the copy is optional: its snapshot uses only free memory, and is
+ * dropped before any key is evicted. New writes are stored as in any copy, for `ack=replica`.
+ *
  * If nothing can be evicted, the member gives up whole copies:
  *
- * - A stand-in copy is one that this member keeps only in place of an absent member. It is emptied
- *   when writes need its memory, but it keeps receiving new writes, so `ack=replica` still works.
- *   The writes that this member has acknowledged are removed last.
+ * - A stand-in copy is emptied when writes need its memory, but it keeps receiving new writes. The
+ *   writes that this member has acknowledged are removed last.
  * - Any other copy may make the member exceed its memory limit a little. If the copy does not fit
  *   even then, it is given up.
  */
@@ -20,6 +23,7 @@ import { coalesced } from '../../lib/clock.ts'
 import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN } from '../../model/slot.ts'
 import { forEachRange, type RangeEnd } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
+import type { Ring } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import { bytesOf } from '../core/slot-store.ts'
 import { GIVE_UP_LOG_MS, ROUND_MS, ROUND_SHARE, ROUND_VICTIMS, SNAPSHOT_EXCESS_SHARE, TICK_MS } from '../options.ts'
@@ -47,6 +51,8 @@ export class MemoryPressure {
    * These copies are emptied when writes need their memory.
    */
   #yielding = new SlotSet()
+  /** The stand-in copies for whose snapshots no key may be evicted. */
+  #optional = new SlotSet()
   /**
    * The slots that this member replicates only in place of an absent member, and for which it has
    * received at least a part of a snapshot.
@@ -116,27 +122,37 @@ export class MemoryPressure {
    * the snapshot is declined.
    */
   admitsSnapshot(slot: number): boolean {
-    const { headroomBytes, roomBytes, yieldingBytes } = this.#context.store
+    const { self, store, view } = this.#context
+    const { headroomBytes, roomBytes, yieldingBytes } = store
     if (this.#isStandIn(slot)) {
       // This member replicates the slot only in place of an absent member. It accepts the snapshot
       // only as long as the memory reserved for incoming writes (the headroom) stays free.
       // Otherwise the next write would need that memory, and the copy would be emptied again.
-      if (roomBytes - yieldingBytes >= headroomBytes) {
+      const hasRoom = roomBytes - yieldingBytes >= headroomBytes
+      if (hasRoom && !this.isPostponed(slot)) {
         this.#filled.add(slot)
         return true
       }
       this.#noteRefusal()
       // The snapshots of the other slots that this member replicates in place of an absent member
       // would not fit either, so all of them are declined.
-      this.#streams.of(slot)?.decline(this.#yielding)
+      this.#streams.of(slot)?.decline(hasRoom ? this.#optional : this.#yielding)
       return false
     }
+    // A copy from a leaving primary becomes a stand-in copy when that member has returned.
+    if (!view().isAssigned(slot, self().name, view().fullRing)) this.#filled.add(slot)
     // The snapshot is accepted if memory can be found for it. That includes the memory of all
     // evictable entries and of copies that are about to be deleted, and a small allowance above the
     // memory limit.
     if (roomBytes + headroomBytes + this.#obsoleteBytes + this.#excessBytes > 0) return true
     this.giveUp(slot)
     return false
+  }
+
+  /** Whether the slot's copy is optional, and this member has no free memory for its snapshot. */
+  isPostponed(slot: number): boolean {
+    const { store, view } = this.#context
+    return store.freeBytes < 2 * store.headroomBytes && this.#isStandIn(slot, view().awaitedRing)
   }
 
   /**
@@ -180,8 +196,8 @@ export class MemoryPressure {
     if (clock.now() - this.#measuredMs >= TICK_MS) this.#measure()
     const hasCopies = this.#evictable.size > table.primaries
     const wantedBytes = this.#isRestoring && hasCopies ? store.headroomBytes : 0
-    const isShort = store.ownSlots.size < SLOT_COUNT && this.#freeBytes <= wantedBytes
-    if (this.#yield() || (isShort && this.#requestEvictions())) this.#roundLater()
+    const isShort = (): boolean => store.ownSlots.size < SLOT_COUNT && this.#freeBytes <= wantedBytes
+    if (this.#yield() || (isShort() && (this.#dropOptional(isShort) || this.#requestEvictions()))) this.#roundLater()
     else this.#isRestoring = false
   }
 
@@ -212,34 +228,52 @@ export class MemoryPressure {
    * copies.
    */
   #yield(): boolean {
-    const { discards, store, table } = this.#context
+    const { store, table } = this.#context
     const isShort = (): boolean => store.roomBytes < store.yieldingBytes
     if (!isShort() || store.yieldingBytes === 0) return false
     const filled = table.inSyncSet().addAll(this.#filled).retainAll(this.#yielding)
-    let entries = 0
-    for (const slot of filled.size > 0 ? filled : this.#yielding) {
-      if (!isShort() || discards.slots.size > 0 || entries > SLOT_ENTRIES_PER_TURN) break
-      this.#filled.delete(slot)
-      if (store.slotEntries(slot) === 0 && !table.isInSync(slot)) continue
-      entries += 1 + store.slotEntries(slot)
-      this.giveUp(slot, filled.size > 0)
-    }
-    this.#measure()
+    this.#giveUpWhile(isShort, filled.size > 0 ? filled : this.#yielding, filled.size > 0)
     return true
   }
 
   /**
-   * Whether this member has a copy of the slot only because another member is absent or does not
-   * respond.
+   * Frees memory by removing the entries that some optional copies have received in snapshots.
+   * Returns false if all such entries are gone.
    */
-  #isStandIn(slot: number): boolean {
+  #dropOptional(isShort: () => boolean): boolean {
+    const filled = this.#filled.copy().addAll(this.#context.discards.slots).retainAll(this.#optional)
+    if (filled.size > 0) this.#giveUpWhile(isShort, filled, true)
+    return filled.size > 0
+  }
+
+  /**
+   * Gives up copies while memory is short, but only as many as one turn of the event loop allows.
+   */
+  #giveUpWhile(isShort: () => boolean, slots: SlotSet, keepsStreamed: boolean): void {
+    const { discards, store, table } = this.#context
+    let entries = 0
+    for (const slot of slots) {
+      if (!isShort() || discards.slots.size > 0 || entries > SLOT_ENTRIES_PER_TURN) break
+      this.#filled.delete(slot)
+      if (store.slotEntries(slot) === 0 && !table.isInSync(slot)) continue
+      entries += 1 + store.slotEntries(slot)
+      this.giveUp(slot, keepsStreamed)
+    }
+    this.#measure()
+  }
+
+  /**
+   * Whether this member has a copy of the slot only because another member is absent or does not
+   * respond. `ring` includes the absent members that count.
+   */
+  #isStandIn(slot: number, ring: Ring = this.#context.view().fullRing): boolean {
     const { self, view } = this.#context
     const primary = this.#streams.of(slot)?.peer.name
     // If the slot's primary is gone or leaving, this member may need its copy to take the slot
     // over. So the copy is not treated as a mere stand-in for an absent member, because stand-in
     // copies are emptied when memory is short.
     if (primary === undefined || !view().isAvailable(primary)) return false
-    return !view().isAssignedIfAllReturn(slot, self().name)
+    return !view().isAssigned(slot, self().name, ring)
   }
 
   /**
@@ -253,14 +287,18 @@ export class MemoryPressure {
     this.#measuredMs = clock.now()
     const obsolete = new SlotSet()
     this.#yielding = new SlotSet()
+    this.#optional = new SlotSet()
     this.#evictable.clear()
+    for (const slot of this.#filled) if (!table.hasCopy(slot)) this.#filled.delete(slot)
+    const { awaitedRing, fullRing } = view()
     const endOf: RangeEnd = (from, to) =>
-      discards.slots.sameUntil(from, streams.rangeEnd(from, view().fullRing.rangeEnd(from, to)))
+      discards.slots.sameUntil(from, streams.rangeEnd(from, fullRing.rangeEnd(from, awaitedRing.rangeEnd(from, to))))
     // If the store is less than half full, memory is not short, so no slots are classified.
     const slots = store.freeBytes < store.capacityBytes / 2 ? SlotSet.all() : new SlotSet()
     forEachRange(slots.removeAll(table.activeSlots), endOf, (from, to) => {
       const isStandIn = this.#isStandIn(from)
       if (isStandIn) this.#yielding.addRange(from, to)
+      if (this.#isStandIn(from, awaitedRing)) this.#optional.addRange(from, to)
       if (streams.of(from) !== null && (isStandIn || !discards.slots.has(from))) this.#evictable.addRange(from, to)
       else obsolete.addRange(from, to)
     })
@@ -276,7 +314,7 @@ export class MemoryPressure {
     this.#loggedMs = clock.now()
     logger.warn(
       { freeBytes: store.freeBytes },
-      'no memory for some replicas, and nothing may be evicted: their slots have a copy less',
+      'no memory for some replicas, and nothing may be evicted for them: their slots have a copy less',
     )
   }
 }

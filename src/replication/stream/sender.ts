@@ -438,6 +438,11 @@ export class ReplicationSender {
     if (SNAPSHOT_RETRY_MS * 2 ** failed < MAX_SNAPSHOT_RETRY_MS) this.#failedSnapshots.fill(failed + 1, slot, slot + 1)
   }
 
+  /** Ends the backoff of all failed snapshots. */
+  retrySnapshots(): void {
+    this.#failedSnapshots.fill(0, 0, SLOT_COUNT)
+  }
+
   /**
    * When the replica's copy of a slot in the state `Streaming` is next compared with the primary's
    * copy, in monotonic ms. The delay grows with each failed snapshot.
