@@ -104,6 +104,7 @@ export class Conflicts {
       this.#sharedStampMs = this.#context.hybrid.stampMs() - SHARED_AFTER_MS
       this.log.trim(this.#sharedStampMs)
     }
+    this.log.setCalm(isCalm)
     this.#send()
   }
 

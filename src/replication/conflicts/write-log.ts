@@ -6,23 +6,37 @@
  * The log is a queue of chunks. When the oldest chunk is removed, its keys are forgotten. The log
  * then remembers only the time of that chunk's last write to each slot.
  *
+ * In a calm cluster, each write appends a record, and `trim` keeps the log short. At other times,
+ * the log must last for a whole partition. A write then only updates the stamp of its key's record,
+ * so the log grows with the number of keys. Only records in the newer half of the log are updated,
+ * because the oldest chunk must not take recent writes with it.
+ *
  *     record   u16 slot and `UNACKNOWLEDGED` | stamp | u16 key length | key
  */
-import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { hashOf } from '../../collections/index.ts'
+import { ByteReader, ByteWriter, compareBytes } from '../../lib/bytes.ts'
 import { MAX_KEY_BYTES } from '../../model/entry-codec.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
 import { compareStamps, type Stamp } from '../../model/version.ts'
 import { WRITE_LOG_CHUNK_BYTES } from '../options.ts'
+import { RecordIndex } from './record-index.ts'
 
 const HEADER_BYTES = 12
 /** A flag in the slot field of a record: the write was not yet acknowledged to its client. */
 const UNACKNOWLEDGED = 0x8000
 
 interface Chunk {
+  /** The position of the first record in the log. Positions are never reused. */
+  readonly position: number
   readonly records: ByteWriter
   /** The timestamp of the latest write in the chunk, in ms. */
   lastStampMs: number
+}
+
+interface WithheldWrite extends Stamp {
+  readonly slot: number
+  readonly position: number
 }
 
 /**
@@ -34,9 +48,14 @@ export type WrittenKeys = Set<string> | 'all'
 export class WriteLog {
   readonly #maxBytes: () => number
   /** The chunks of the log, oldest first. There is always at least one. */
-  readonly #chunks: Chunk[] = [{ records: new ByteWriter(), lastStampMs: 0 }]
+  readonly #chunks: Chunk[] = [{ position: 0, records: new ByteWriter(), lastStampMs: 0 }]
   #spare: ByteWriter | null = null
+  readonly #key = new ByteWriter()
+  /** Finds the records that were added since the cluster was last calm. `null` while it is calm. */
+  #index: RecordIndex | null = null
   #isWithholding = false
+  /** The writes of the current call of `withhold` whose records are in the index. */
+  #withheld: WithheldWrite[] | null = null
   /**
    * Two timestamps in ms for each slot. The first is that of the slot's last acknowledged write.
    * The second is that of the last write whose key the log no longer contains.
@@ -48,19 +67,18 @@ export class WriteLog {
     this.#maxBytes = maxBytes
   }
 
+  /** While the cluster is not calm, the writes of a key share a record. */
+  setCalm(isCalm: boolean): void {
+    this.#index = isCalm ? null : (this.#index ?? new RecordIndex(this.#updatedBytes))
+  }
+
   /**
    * Logs a write of `key[start, end)`. Ignores a key that is too long to be stored, and allocates
-   * only when it needs a new chunk.
+   * only when it needs a new chunk, or within `withhold`.
    */
   add(key: Buffer, start: number, end: number, slot: number, stamp: Stamp): void {
     if (end - start > MAX_KEY_BYTES) return
-    let chunk = this.#chunks.at(-1) as Chunk
-    if (chunk.records.length + HEADER_BYTES + end - start > WRITE_LOG_CHUNK_BYTES) chunk = this.#beginChunk()
-    encodeStamp(chunk.records.u16(slot | (this.#isWithholding ? UNACKNOWLEDGED : 0)), stamp)
-      .u16(end - start)
-      .raw(key, start, end)
-    if (stamp.ms > chunk.lastStampMs) chunk.lastStampMs = stamp.ms
-    if (!this.#isWithholding && stamp.ms > this.writtenStampMs(slot)) this.#writtenStampMs[slot] = stamp.ms
+    this.#record(key, start, end, slot | (this.#isWithholding ? UNACKNOWLEDGED : 0), stamp)
   }
 
   /**
@@ -82,12 +100,16 @@ export class WriteLog {
     }
     const first = this.#chunks.at(-1) as Chunk
     const start = first.records.length
+    const withheld: WithheldWrite[] | null = this.#index === null ? null : []
+    this.#withheld = withheld
     this.#isWithholding = true
     try {
       write()
     } finally {
       this.#isWithholding = false
+      this.#withheld = null
     }
+    if (withheld !== null) return () => this.#acknowledgeShared(withheld)
     const last = this.#chunks.at(-1) as Chunk
     const end = last.records.length
     return () => {
@@ -106,8 +128,8 @@ export class WriteLog {
 
   /**
    * Returns the keys that were written recently, by slot. `since` maps each slot of interest to the
-   * timestamp from which on its writes are wanted. The cost is linear in the number of writes since
-   * the earliest of these timestamps.
+   * timestamp from which on its writes are wanted. The cost is linear in the number of records
+   * since the earliest of these timestamps.
    */
   keysSince(
     since: ReadonlyMap<number, Stamp>,
@@ -139,8 +161,82 @@ export class WriteLog {
     while (this.#chunks.length > 1 && (this.#chunks[0] as Chunk).lastStampMs < ms) this.#removeOldest()
   }
 
+  /** The size of the newest part of the log, in which records are updated. */
+  get #updatedBytes(): number {
+    return Math.max(WRITE_LOG_CHUNK_BYTES, this.#maxBytes() / 2)
+  }
+
+  /** Returns `undefined` if the chunk was removed. */
+  #chunkAt(position: number): Chunk | undefined {
+    const offset = position - (this.#chunks[0] as Chunk).position
+    return offset < 0 ? undefined : this.#chunks[Math.floor(offset / WRITE_LOG_CHUNK_BYTES)]
+  }
+
+  /** `marked` is the slot field of the record. */
+  #record(key: Buffer, start: number, end: number, marked: number, stamp: Stamp): void {
+    if (marked < UNACKNOWLEDGED && stamp.ms > this.writtenStampMs(marked)) this.#writtenStampMs[marked] = stamp.ms
+    if (this.#index === null) {
+      this.#append(key, start, end, marked, stamp)
+      return
+    }
+    const hash = hashOf(key, start, end) ^ marked
+    let position = this.#index.get(hash)
+    if (!this.#update(position, key, start, end, marked, stamp)) {
+      const { position: first, records } = this.#append(key, start, end, marked, stamp)
+      position = first + records.length - (HEADER_BYTES + end - start)
+      this.#index.set(hash, position)
+    }
+    if (marked >= UNACKNOWLEDGED)
+      this.#withheld?.push({ slot: marked - UNACKNOWLEDGED, position, ms: stamp.ms, counter: stamp.counter })
+  }
+
+  /** Appends a record, and returns its chunk. */
+  #append(key: Buffer, start: number, end: number, marked: number, stamp: Stamp): Chunk {
+    let chunk = this.#chunks.at(-1) as Chunk
+    if (chunk.records.length + HEADER_BYTES + end - start > WRITE_LOG_CHUNK_BYTES) chunk = this.#beginChunk()
+    encodeStamp(chunk.records.u16(marked), stamp)
+      .u16(end - start)
+      .raw(key, start, end)
+    if (stamp.ms > chunk.lastStampMs) chunk.lastStampMs = stamp.ms
+    return chunk
+  }
+
+  /** Raises the stamp of a record. Returns false if the record is too old, or has another key. */
+  #update(position: number, key: Buffer, start: number, end: number, marked: number, stamp: Stamp): boolean {
+    const chunk = this.#chunkAt(position)
+    if (chunk === undefined || (this.#chunks.at(-1) as Chunk).position - chunk.position >= this.#updatedBytes)
+      return false
+    const { buffer } = chunk.records
+    const at = position - chunk.position
+    if (buffer.readUInt16BE(at) !== marked) return false
+    if (compareBytes(buffer, at + HEADER_BYTES, recordEnd(buffer, at), key, start, end) !== 0) return false
+    if ((stamp.ms - buffer.readUIntBE(at + 2, 6) || stamp.counter - buffer.readUInt16BE(at + 8)) > 0) {
+      buffer.writeUIntBE(stamp.ms, at + 2, 6)
+      buffer.writeUInt16BE(stamp.counter, at + 8)
+    }
+    if (stamp.ms > chunk.lastStampMs) chunk.lastStampMs = stamp.ms
+    return true
+  }
+
+  /**
+   * Logs the writes again, as acknowledged. Their records keep the flag, because they may also
+   * stand for later writes that fail.
+   */
+  #acknowledgeShared(writes: readonly WithheldWrite[]): void {
+    for (const write of writes) {
+      const chunk = this.#chunkAt(write.position)
+      if (chunk === undefined) continue
+      const { buffer } = chunk.records
+      const at = write.position - chunk.position
+      // The key is copied, because adding a record may reuse this chunk.
+      this.#key.reset()
+      this.#key.raw(buffer, at + HEADER_BYTES, recordEnd(buffer, at))
+      this.#record(this.#key.buffer, 0, this.#key.length, write.slot, write)
+    }
+  }
+
   #acknowledge(records: Buffer): void {
-    for (let at = 0; at < records.length; at += HEADER_BYTES + records.readUInt16BE(at + HEADER_BYTES - 2)) {
+    for (let at = 0; at < records.length; at = recordEnd(records, at)) {
       const slot = records.readUInt16BE(at) % UNACKNOWLEDGED
       records.writeUInt16BE(slot, at)
       this.#writtenStampMs[slot] = Math.max(this.writtenStampMs(slot), records.readUIntBE(at + 2, 6))
@@ -150,7 +246,8 @@ export class WriteLog {
   #beginChunk(): Chunk {
     while (this.#chunks.length > 1 && this.#chunks.length * WRITE_LOG_CHUNK_BYTES >= this.#maxBytes())
       this.#removeOldest()
-    const chunk = { records: this.#spare ?? new ByteWriter(WRITE_LOG_CHUNK_BYTES), lastStampMs: 0 }
+    const position = (this.#chunks.at(-1) as Chunk).position + WRITE_LOG_CHUNK_BYTES
+    const chunk = { position, records: this.#spare ?? new ByteWriter(WRITE_LOG_CHUNK_BYTES), lastStampMs: 0 }
     this.#spare = null
     this.#chunks.push(chunk)
     return chunk
@@ -173,6 +270,10 @@ export class WriteLog {
     records.reset()
     this.#spare = records
   }
+}
+
+function recordEnd(records: Buffer, at: number): number {
+  return at + HEADER_BYTES + records.readUInt16BE(at + HEADER_BYTES - 2)
 }
 
 function forEachRecord({ records }: Chunk, visit: (marked: number, stamp: Stamp, key: Buffer) => void): void {

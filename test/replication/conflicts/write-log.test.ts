@@ -73,4 +73,42 @@ test('a write that throws does not withhold later ones', () => {
   assert.equal(since(log, 0), ['later'])
 })
 
+function partitioned(): WriteLog {
+  const log = new WriteLog(() => 4 * WRITE_LOG_CHUNK_BYTES)
+  log.setCalm(false)
+  return log
+}
+
+for (const [kind, write] of Object.entries<(log: WriteLog, key: string, ms: number) => unknown>({
+  plain: add,
+  confirmed: (log, key, ms) => log.withhold(() => add(log, key, ms))(),
+})) {
+  test(`during a partition, ${kind} writes of the same keys do not fill the log`, () => {
+    const log = partitioned()
+    const keys = Array.from({ length: 1000 }, (_, i) => `${i}`.padEnd(60))
+    add(log, 'once', 1)
+    for (let ms = 1; ms <= 50; ms++) for (const key of keys) write(log, key, ms)
+    assert.equal([since(log, 1), since(log, 50), since(log, 51)], [['once', ...keys], keys, []])
+  })
+}
+
+test('a key counts with its latest acknowledged write, in any order of acknowledgements', () => {
+  const log = partitioned()
+  const [first, second] = [1, 2, 3].map((counter) => log.withhold(() => add(log, 'key', 10, counter)))
+  assert.equal(since(log, 0), [])
+  second?.()
+  first?.()
+  assert.equal([since(log, 10, 2), since(log, 10, 3)], [['key'], []])
+})
+
+test('a log that overflows during a partition still has the latest write of a hot key', () => {
+  const log = partitioned()
+  for (let ms = 1; ms < 1000; ms++) {
+    add(log, 'hot', ms)
+    add(log, `${ms}`.padEnd(2000), ms, 0, OTHER)
+    assert.equal(since(log, ms), ['hot'])
+  }
+  assert.is(since(log, 1), 'all')
+})
+
 test.run()
