@@ -78,6 +78,11 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
       `advertiseHost is ${options.advertiseHost}, so members on other machines cannot reach this one: start with --host='*' or the address of this machine`,
     )
   }
+  if (options.evictionPolicy === 'noeviction' && options.partition === 'serve') {
+    advice.push(
+      'evictionPolicy is noeviction, but partition is serve: a partition, or the loss of the current copies of a slot, loses keys although none may be evicted. Set partition to refuse to wait instead',
+    )
+  }
   return advice
 }
 

@@ -59,6 +59,7 @@ import { ClusterMembers, type ClusterMembersOptions } from './cluster-members.ts
 import { FeatureLevel } from './feature-level.ts'
 import { NodeClusterInfo } from './node-cluster-info.ts'
 import { GIVE_UP_MS, TOMBSTONE_MS, TRANSFER_CHECK_MS } from './options.ts'
+import { PairWarning } from './pair-warning.ts'
 import { PathCheck } from './path-check.ts'
 import { PeerReachability } from './peer-reachability.ts'
 import { ServiceLabel } from './service-label.ts'
@@ -163,6 +164,7 @@ export class Node {
   readonly #cache: ClusterCache
   readonly #clusterInfo: NodeClusterInfo
   readonly #members: ClusterMembers
+  readonly #pairWarning: PairWarning
   #evictionPolicy: EvictionPolicy
   #leaving = false
   #decommissioned = false
@@ -191,6 +193,7 @@ export class Node {
     this.#membership = this.#makeMembership()
     const members = new ClusterMembers(options, clock, this.#membership)
     this.#members = members
+    this.#pairWarning = new PairWarning(members, logger)
     const history = new TimeHistory(RULE_MS)
     this.#clockSync = new ClockSync({
       clock,
@@ -768,6 +771,7 @@ export class Node {
     this.#checkTimer = this.#clock.after(untilNext(this.#clock, 1000), () => this.#checkView())
     if (this.#members.isViewOutdated()) this.#refreshView()
     else this.#serviceLabel.review()
+    if (this.#options.partition === 'refuse') this.#pairWarning.check(this.#clock.now())
   }
 }
 

@@ -82,3 +82,11 @@ export const LABEL_RETRY_MS = 2_000
  * chosen its initial cluster time, it compares them at every tick instead.
  */
 export const CLOCK_CHECK_MS = 1_000
+
+// Warnings
+
+/**
+ * With `partition=refuse`, a cluster that has had two members for this time causes a warning.
+ * Lower: a cluster that is only starting or scaling causes it too.
+ */
+export const PAIR_WARNING_MS = 60_000

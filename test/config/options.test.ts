@@ -385,4 +385,10 @@ test('the databases that are not sharded are a list, all or none', () => {
     assert.throws(() => parseValue(OPTION_TABLE.unshardedDatabases.type, 'it', refused), /must be none, all, or/)
 })
 
+test('`partition` is `refuse` with `noeviction`, unless it is given', () => {
+  assert.is(read(['--eviction-policy=noeviction']).partition, 'refuse')
+  assert.is(read(['--eviction-policy=noeviction', '--partition=serve']).partition, 'serve')
+  assert.is(read(['--eviction-policy=volatile-lru']).partition, 'serve')
+})
+
 test.run()

@@ -93,4 +93,9 @@ test('an option that is ignored because Kubernetes has set its variable is a war
   ])
 })
 
+test('`noeviction` with `partition=serve` is a warning', () => {
+  assert.match(advice({}, ['--eviction-policy=noeviction', '--partition=serve']).join(), 'loses keys')
+  assert.equal(advice({}, ['--eviction-policy=noeviction']), [])
+})
+
 test.run()

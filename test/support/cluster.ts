@@ -26,6 +26,8 @@ export interface ClusterOptions {
   readonly node?: Partial<NodeOptions>
   /** Prints the logs of the nodes with virtual time, to analyse a failing seed. */
   readonly verbose?: boolean
+  /** Receives the logs of all nodes, unless they are printed. */
+  readonly logger?: Logger
   /** The code of a member, if it runs another version. */
   readonly codeOf?: (name: string) => NodeCode | undefined
   /** The member keys of a process that starts. Default: gossip is not signed. */
@@ -127,7 +129,7 @@ export class Cluster {
     this.#wallOffsetsMs.set(name, wallOffsetMs)
     const machine = this.network.host(host, clock)
     const random = new SeededRandom(this.#options.seed * 1000 + number)
-    const logger = this.#options.verbose === true ? this.#printing(name) : SILENT
+    const logger = this.#options.verbose === true ? this.#printing(name) : (this.#options.logger ?? SILENT)
     const node = new code.Node(
       {
         name,
