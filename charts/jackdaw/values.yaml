@@ -58,7 +58,7 @@ persistence:
   # -- Gives each pod a volume, so that its entries survive a restart, also if all pods stop at the
   # same time. Without it, they are in memory only. A pod uses an existing claim named `data-POD`.
   enabled: false
-  # -- Size of each volume. Allow three times `maxMemoryBytes`.
+  # -- Size of each volume. Allow three times `maxMemoryBytes` (four with `partition: refuse`).
   size: 8Gi
   # -- Storage class of the volumes. Empty: the default of the cluster.
   storageClass: ""

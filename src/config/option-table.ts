@@ -417,7 +417,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallbackText: 'refuse if `evictionPolicy` is noeviction at the start, else serve',
     doc:
       'Accept (`serve`) or reject (`refuse`) writes while this member reaches no majority of the expected members. With `serve`, one side wins later, and ' +
-      'the keys that the others wrote are evicted if the policy allows it. With `refuse` on all members, two members never accept writes for one key at the same time. Reads are always served.',
+      'the keys that the others wrote are evicted if the policy allows it. With `refuse` on all members, two members never accept writes for one key at the same time, and a slot waits for an absent member that may have its latest writes.',
   },
   startWaitMs: {
     type: { kind: 'integer', unit: 'ms', min: 1000, max: 3_600_000 },

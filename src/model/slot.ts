@@ -8,7 +8,7 @@
  */
 
 import type { Bytes } from '../lib/bytes.ts'
-import { databaseOf, LEASE_PREFIX_BYTES, LEASES, PREFIX_BYTES } from './stored-key.ts'
+import { DATABASES, databaseOf, LEASE_PREFIX_BYTES, LEASES, PREFIX_BYTES } from './stored-key.ts'
 
 /**
  * The number of slots, a power of two. Only simulations set another number, before they load this
@@ -40,6 +40,11 @@ export function setUnshardedDatabases(databases: number): void {
 
 export function isAnyUnsharded(): boolean {
   return unshardedDatabases !== 0
+}
+
+/** Whether any key belongs to the slot. If no database is sharded, only one slot is in use. */
+export function isSlotInUse(slot: number): boolean {
+  return slot === UNSHARDED_SLOT || unshardedDatabases !== 2 ** DATABASES - 1
 }
 
 export function isSharded(database: number): boolean {

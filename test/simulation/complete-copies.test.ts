@@ -109,4 +109,13 @@ test('with refuse, a slot does not wait for members that have restarted without 
   scene.close()
 })
 
+test('without sharded databases, a store does not wait for the copies of the unused slots', () => {
+  const node = { ...SAFEST, unshardedDatabases: 0xffff }
+  const scene = new Scene({ nodes: 5, seed: 1, node }, 'with volumes')
+  scene.calm()
+  for (const { name } of scene.members.filter((one) => partOf(one, 'key') === 'none').slice(1)) scene.kill(name)
+  scene.untilAgreed()
+  scene.close()
+})
+
 test.run()

@@ -27,7 +27,7 @@ import * as proto from '../../generated/peer.ts'
 import { CallKind } from '../../generated/peer.ts'
 import { decode, encode } from '../../lib/protobuf.ts'
 import { slotsFromProto, slotsToProto } from '../../model/proto-values.ts'
-import { SLOT_COUNT } from '../../model/slot.ts'
+import { isSlotInUse, SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, laterStamp, ZERO_STAMP } from '../../model/version.ts'
 import {
@@ -397,7 +397,7 @@ export class Failover {
     for (const slot of round.slots.copy().retainAll(this.#unownedSlots)) {
       if (this.#parts.streams.old.returning.has(slot)) continue
       const answers = [...(round.answers.get(slot) ?? []), { name, ...this.#parts.volume.statusOf(slot) }]
-      const verdict = judge(answers, circumstances)
+      const verdict = isSlotInUse(slot) ? judge(answers, circumstances) : NOTHING_TO_LOSE
       const offers = answers.filter((answer): answer is Answer & Offer => answer.copy !== null)
       const decision = this.#decideSlot(slot, offers, verdict, round, circumstances)
       if (typeof decision === 'string') waits[decision]++
@@ -674,6 +674,7 @@ export class Failover {
   }
 }
 
+const NOTHING_TO_LOSE: Verdict = { set: null, awaited: [], isWhole: true }
 const BECAME_PRIMARY = 'became primary of slots that had none'
 const WAITS_FOR_COPY =
   'slots wait for absent members that may have their entries: start them, or end the wait with CLUSTER FAILOVER TAKEOVER'

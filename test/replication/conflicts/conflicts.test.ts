@@ -146,6 +146,16 @@ test('many keys take several calls, and a failed call is repeated', () => {
   assert.equal([winner.context.store.slotEntries(SLOT), loser.conflicts.isPending()], [0, false])
 })
 
+test('repeated writes of one key during a partition evict no other key', () => {
+  const scene = new Scene()
+  const key = Buffer.from(`{k}${'hot'.repeat(300)}`)
+  scene.winner.store('old', BEFORE)
+  for (let counter = 0; counter < 20_000; counter++)
+    scene.loser.conflicts.log.add(key, 0, key.length, SLOT, { ms: AFTER, counter })
+  scene.depose()
+  assert.equal(scene.winner.has('old'), ['old'])
+})
+
 test('a member that is not primary evicts nothing, and the keys stay pending', () => {
   const scene = new Scene()
   scene.winner.store('old', BEFORE)

@@ -56,7 +56,7 @@ class Restarts {
     const node = {
       partition: this.#pick(['serve', 'refuse'] as const),
       evictionPolicy: this.#pick(['allkeys-lhd', 'noeviction', 'volatile-lru'] as const),
-      unshardedDatabases: this.#pick([0, 0, 1]),
+      unshardedDatabases: this.#pick([0, 0, 0xffff]),
     }
     const size = { nodes: this.#pick([2, 3, 3, 3, 4]), replicas: this.#pick([1, 1, 2]) }
     const sync = this.#pick(['everysec', 'always'] as const)
