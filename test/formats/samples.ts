@@ -333,6 +333,9 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
       batch.featureLevel(4)
       batch.memoryLimit(5)
       batch.copies(text('copies'), true)
+      batch.held(6)
+      batch.released(7)
+      batch.holdsAbandoned()
       return Buffer.concat([fileHeader({ clusterId: 'jackdaw', name: 'a', unshardedDatabases: 2 }), ...batch.finish()])
     },
   },

@@ -7,9 +7,9 @@ import { type SpawnSyncReturns, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Outcome } from './chaos/chaos.ts'
 import { MUTANTS } from './chaos/mutants.ts'
 import { rewrite } from './chaos/rewrites.ts'
+import type { Outcome } from './chaos/verdict.ts'
 
 const test = suite('simulation: mutants')
 

@@ -18,7 +18,7 @@ import { restarts } from './restarts.ts'
 import { StreamWatch } from './stream-watch.ts'
 import { Timeline } from './timeline.ts'
 import { Trace } from './trace.ts'
-import { Verdict, type Violation } from './verdict.ts'
+import { type Outcome, Verdict } from './verdict.ts'
 import { Volumes } from './volumes.ts'
 import { Clients } from './workloads/clients.ts'
 import { Collections } from './workloads/collections.ts'
@@ -31,23 +31,6 @@ import { Scripts } from './workloads/scripts.ts'
 import { Transfers } from './workloads/transfers.ts'
 import { Watchers } from './workloads/watchers.ts'
 import { WriterWatch } from './writer-watch.ts'
-
-export interface Outcome {
-  readonly seed: number
-  readonly violations: readonly Violation[]
-  readonly failed: boolean
-  /** The violations in words, a line each. */
-  readonly story: readonly string[]
-  readonly plan: string
-  /** The same for each run of the seed with the same code. */
-  readonly trace: string
-  readonly events: number
-  readonly virtualMs: number
-  /** How requests ended. */
-  readonly answers: Readonly<Record<string, number>>
-  /** How often each exemption was needed. */
-  readonly exemptions: Exemptions['used']
-}
 
 export interface RunOptions {
   /** Prints the logs of the members and all requests. */

@@ -9,8 +9,8 @@ import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import { type Cluster, cluster, get, type Instance } from '../../support/cluster.ts'
 import { Disks } from '../../support/disks.ts'
 import { deleteOf, setOf } from '../../support/operations.ts'
-import type { Outcome } from './chaos.ts'
 import { Trace } from './trace.ts'
+import type { Outcome } from './verdict.ts'
 import { Verdict } from './verdict.ts'
 
 const MOVES = [

@@ -13,8 +13,8 @@ import { availableParallelism } from 'node:os'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import type { Outcome } from './chaos.ts'
 import { MUTANTS } from './mutants.ts'
+import type { Outcome } from './verdict.ts'
 import { INVARIANTS } from './verdict.ts'
 
 /** Seeds run faster with a large young generation. */

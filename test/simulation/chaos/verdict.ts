@@ -66,6 +66,23 @@ export interface Violation {
   readonly what: string
 }
 
+export interface Outcome {
+  readonly seed: number
+  readonly violations: readonly Violation[]
+  readonly failed: boolean
+  /** The violations in words, a line each. */
+  readonly story: readonly string[]
+  readonly plan: string
+  /** The same for each run of the seed with the same code. */
+  readonly trace: string
+  readonly events: number
+  readonly virtualMs: number
+  /** How requests ended. */
+  readonly answers: Readonly<Record<string, number>>
+  /** How often each exemption was needed. */
+  readonly exemptions: Readonly<Partial<Record<string, number>>>
+}
+
 /** For each invariant. Later violations usually have the same cause. */
 const MAX_KEPT = 10
 
