@@ -27,7 +27,7 @@
   labels: { severity: critical }
   annotations:
     summary: Members disagree about which members are alive.
-    description: "Members see different numbers of live members, or some slots have two primaries. Probably the network is partitioned: both sides serve and accept writes."
+    description: "Members see different numbers of live members, or some slots have two primaries. Probably the network is partitioned. With partition=serve, both sides serve and accept writes."
 - alert: JackdawSlotsUnserved
   expr: sum(jackdaw_slots{role="primary",<selector>}) < 16384
   for: 2m
@@ -41,7 +41,7 @@
   labels: { severity: warning }
   annotations:
     summary: Slots were lost, because no complete copy of them was left.
-    description: "About {{ $value | humanize }} slots got a new primary that found no complete copy of them. Their entries are lost, unless the eviction policy protects them and an absent member still has them."
+    description: "About {{ $value | humanize }} slots got a new primary that found no complete copy of them. Their entries are lost, unless the winning side of a partition still has them."
 # New members do not know that earlier members had data. So the alert fires if members that started
 # within the last 15 minutes took over all slots by failover, and members existed 20 minutes ago. In
 # a rolling update slots are transferred instead, and before a first install there were no members.
