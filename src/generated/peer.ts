@@ -187,6 +187,26 @@ export namespace CallKind {
   export type RELAY = typeof CallKind.RELAY;
 }
 
+/** What a member has done since it stored an in-sync set. */
+export const Since = {
+  /** UNSPECIFIED - It has kept running. */
+  UNSPECIFIED: 0,
+  CRASHED: 1,
+  /** LEFT - It has stopped in order, and other members stayed. */
+  LEFT: 2,
+  /** STOPPED - It has stopped in order, together with all others. */
+  STOPPED: 3,
+} as const;
+
+export type Since = typeof Since[keyof typeof Since];
+
+export namespace Since {
+  export type UNSPECIFIED = typeof Since.UNSPECIFIED;
+  export type CRASHED = typeof Since.CRASHED;
+  export type LEFT = typeof Since.LEFT;
+  export type STOPPED = typeof Since.STOPPED;
+}
+
 export const SubscriptionKind = { UNSPECIFIED: 0, CHANNEL: 1, SHARD: 2, PATTERN: 3 } as const;
 
 export type SubscriptionKind = typeof SubscriptionKind[keyof typeof SubscriptionKind];
@@ -376,12 +396,8 @@ export interface SlotStatus {
     | Copy
     | undefined;
   /** The last set that the member has stored. */
-  readonly inSync?:
-    | InSyncSet
-    | undefined;
-  /** How the process that stored the set has ended. Both are false while it runs. */
-  readonly hasCrashed: boolean;
-  readonly hasLeft: boolean;
+  readonly inSync?: InSyncSet | undefined;
+  readonly since: Since;
 }
 
 /** The members whose copies of a slot have every confirmed write. */
@@ -2192,7 +2208,7 @@ export const SlotStatuses: MessageFns<SlotStatuses> = {
 };
 
 function createBaseSlotStatus(): SlotStatus {
-  return { slots: undefined, term: undefined, copy: undefined, inSync: undefined, hasCrashed: false, hasLeft: false };
+  return { slots: undefined, term: undefined, copy: undefined, inSync: undefined, since: 0 };
 }
 
 export const SlotStatus: MessageFns<SlotStatus> = {
@@ -2209,11 +2225,8 @@ export const SlotStatus: MessageFns<SlotStatus> = {
     if (message.inSync !== undefined) {
       InSyncSet.encode(message.inSync, writer.uint32(42).fork()).join();
     }
-    if (message.hasCrashed !== false) {
-      writer.uint32(48).bool(message.hasCrashed);
-    }
-    if (message.hasLeft !== false) {
-      writer.uint32(56).bool(message.hasLeft);
+    if (message.since !== 0) {
+      writer.uint32(48).int32(message.since);
     }
     return writer;
   },
@@ -2268,15 +2281,7 @@ export const SlotStatus: MessageFns<SlotStatus> = {
               break;
             }
 
-            message.hasCrashed = reader.bool();
-            continue;
-          }
-          case 7: {
-            if (tag !== 56) {
-              break;
-            }
-
-            message.hasLeft = reader.bool();
+            message.since = reader.int32() as any;
             continue;
           }
         }

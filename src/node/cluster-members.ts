@@ -232,7 +232,7 @@ export class ClusterMembers implements Members {
   }
 
   isStandalone(): boolean {
-    return !this.#options.usesKubernetes && this.view.size === 1 && !this.isAnyAbsent()
+    return this.view.size === 1 && !this.isAnyAbsent()
   }
 
   #areLive(names: readonly string[]): boolean {

@@ -107,7 +107,7 @@ export class ClusterView {
     this.#quorum = all.present * 2 > all.counted ? 'most' : this.isMinority ? 'few' : 'half'
   }
 
-  present(): IterableIterator<Presence> {
+  present(): MapIterator<Presence> {
     return this.#present.values()
   }
 
@@ -124,6 +124,10 @@ export class ClusterView {
   /** Whether the member is known to be gone, not only declared dead. */
   isConfirmedGone(name: string): boolean {
     return !this.#present.has(name) && this.#confirmedGone.has(name)
+  }
+
+  get areAllLeaving(): boolean {
+    return this.present().every(({ leaving }) => leaving)
   }
 
   isLeaving(name: string): boolean {

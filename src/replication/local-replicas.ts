@@ -22,7 +22,7 @@ import { SLOT_COUNT, slotOf } from '../model/slot.ts'
 import { filterRanges } from '../model/slot-ranges.ts'
 import { SlotSet } from '../model/slot-set.ts'
 import { compareVersions } from '../model/version.ts'
-import { sameTerm, type Term } from '../placement/index.ts'
+import { sameHistory, sameTerm, type Term } from '../placement/index.ts'
 import type { Context } from './core/context.ts'
 import { type Copy, encodeTerms } from './core/messages.ts'
 import { type PeerIdentity, type PeerLink, type PeerLinkEvents, sameProcess } from './core/peers.ts'
@@ -293,8 +293,9 @@ export class LocalReplicas implements ReceiverEvents {
    * missed no write of the stream, because such a copy is expected to differ.
    */
   #compare(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[], fresh: boolean): void {
-    const { table } = this.#context
+    const { logger, table } = this.#context
     const streams = this.#streams
+    let unrelated = 0
     if (table.migrating > 0) this.#parts.transfer.onTaken(SlotSet.of(checks.map(({ slot }) => slot)), term)
     table.batch(() => {
       for (const check of checks) {
@@ -311,10 +312,16 @@ export class LocalReplicas implements ReceiverEvents {
         if (isEqual) this.#markEqual(term, slot)
         else if (!isContinued || table.isCopyComplete(slot)) {
           if (isContinued) this.differedTotal++
+          if (before?.isComplete && term.history.source === null && !sameHistory(before.term, term)) unrelated++
           this.#replace(slot, before)
         }
       }
     })
+    if (unrelated > 0)
+      logger.warn(
+        { primary: term.name, slots: unrelated },
+        'copies discarded: their slots have started empty meanwhile',
+      )
   }
 
   /**

@@ -15,12 +15,12 @@ export type Rule = (typeof RULES)[number]
 /** The decisions of `in-sync-rule.ts`: a snippet of that file, and its replacement. */
 export const DECISIONS: Readonly<Record<string, readonly [string, string]>> = {
   'unlisted-copy-counts': ['set.members.includes(name) && copy', 'copy'],
-  'older-copy-counts': [' && holds(copy, set)', ''],
+  'older-copy-counts': [' && holds(copy, set, order)', ''],
   'one-holder-is-enough': ['Math.max(1, set.members.length - 1)', '1'],
   'unsynced-replica-counts': ['!syncsWrites ||', 'true ||'],
   'new-volume-testifies': ['2 * witnesses.length >= set.voters', 'true'],
   'stopped-majority-counts': ['wasWatched && ', ''],
-  'stopped-replica-counts': [" && holders.some(({ since }) => since !== 'left')", ''],
+  'stopped-replica-counts': [" && holders.some(({ since }) => since === 'running' || since === 'crashed')", ''],
   'new-volume-starts-empty': ['hasVolumes ? absent : []', '[]'],
   'nearest-copy-wins': ['compareStamps(a.position, b.position)', '0'],
 }

@@ -251,6 +251,7 @@ function failovers(state: State, member: Member, step: Step, omitted?: Rule): vo
     const verdict = judge(answers, {
       absent,
       mayReturn: (name) => absent.includes(name),
+      isStore: true,
       hasVolumes: state.volumes !== 'none',
       syncsWrites: state.volumes === 'always',
     })

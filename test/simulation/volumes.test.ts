@@ -6,8 +6,10 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { SLOT_COUNT } from '../../src/model/slot.ts'
 import type { NodeOptions } from '../../src/node/node.ts'
 import type { Instance } from '../support/cluster.ts'
+import type { Disks } from '../support/disks.ts'
 import { deleteOf } from '../support/operations.ts'
 import { keysOf, Scene } from '../support/scene.ts'
 
@@ -35,6 +37,10 @@ function change(scene: Scene, value: string = 'new'): void {
 
 function start(scene: Scene, ...names: string[]): void {
   for (const name of names) scene.start(name)
+}
+
+function loseVolume(scene: Scene, name: string): void {
+  assert.ok((scene.watcher as Disks).volumes.delete(name))
 }
 
 function hasOldValues(scene: Scene): boolean {
@@ -137,6 +143,20 @@ for (const partition of ['serve', 'refuse'] as const) {
     })
   }
 
+  scenario(
+    'if the last member loses its volume, a cache misses, and a store counts its older volumes as a loss',
+    (scene) => {
+      scene.stopInOrder(A, B)
+      change(scene)
+      scene.stopInOrder(C)
+      loseVolume(scene, C)
+      start(scene, A, B, C)
+      scene.untilAgreed()
+      assert.equal([hasOldValues(scene), scene.total('slotsLostTotal')], [partition === 'refuse', SLOT_COUNT])
+      scene.close()
+    },
+  )
+
   scenario('the volume of one member of three is not served', (scene) => {
     scene.kill(A)
     scene.clock.advance(5000)
@@ -150,5 +170,19 @@ for (const partition of ['serve', 'refuse'] as const) {
     assertNothingLost(scene)
   })
 }
+
+test('a single pod with a new volume and no writes does not empty the other volumes of a store', () => {
+  const scene = filled({ partition: 'refuse' })
+  change(scene)
+  scene.stopInOrder(A, B, C)
+  loseVolume(scene, A)
+  scene.platform.scale(1)
+  for (const name of [A, B, C]) {
+    start(scene, name)
+    scene.clock.advance(WAITED_MS)
+    scene.platform.scale(3)
+  }
+  assertNothingLost(scene)
+})
 
 test.run()

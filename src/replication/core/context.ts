@@ -34,7 +34,7 @@ export interface Members {
   isAnyAbsent(): boolean
   /** Whether Kubernetes has removed the member in a scale-down. */
   isScaledDown(name: string): boolean
-  /** Whether this member runs alone outside Kubernetes, and may still be told to join a cluster. */
+  /** Whether this member runs alone. It may still meet a cluster, or the volumes of one. */
   isStandalone(): boolean
   /**
    * Returns the members that vote on a primary's majority lease. These are all members that

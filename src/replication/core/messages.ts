@@ -106,10 +106,14 @@ export interface InSyncSet extends Stamp {
   readonly voters: number
 }
 
+/** In the order of `Since` in `peer.proto`. */
+const SINCE = ['running', 'crashed', 'left', 'stopped'] as const
+
 /**
- * What a member has done since it stored an in-sync set: kept running, crashed or left in order.
+ * What a member has done since it stored an in-sync set. It has `left` if other members stayed, and
+ * `stopped` if all of them were stopping.
  */
-export type Since = 'running' | 'crashed' | 'left'
+export type Since = (typeof SINCE)[number]
 
 export function encodeInSyncSets(sets: ReadonlyMap<InSyncSet, SlotSet>): Buffer {
   const groups = Array.from(sets, ([set, slots]) => ({ set: setToProto(set), slots: slotsToProto(slots) }))
@@ -165,18 +169,17 @@ function statusToProto({ status: { term, copy, inSync, since }, slots }: StatusG
     term: term === null ? undefined : termToProto(term),
     copy: copy === null ? undefined : { ...copy, term: termToProto(copy.term) },
     inSync: inSync === null ? undefined : setToProto(inSync),
-    hasCrashed: since === 'crashed',
-    hasLeft: since === 'left',
+    since: SINCE.indexOf(since) as proto.Since,
   }
 }
 
-function statusFromProto({ term, copy, inSync, hasCrashed, hasLeft }: proto.SlotStatus): SlotStatus {
+function statusFromProto({ term, copy, inSync, since }: proto.SlotStatus): SlotStatus {
   return {
     term: term === undefined ? null : termFromProto(term),
     copy:
       copy === undefined ? null : { ...copy, term: termFromProto(copy.term), position: stampFromProto(copy.position) },
     inSync: inSync === undefined ? null : setFromProto(inSync),
-    since: hasLeft ? 'left' : hasCrashed ? 'crashed' : 'running',
+    since: required(SINCE[since], 'a known state'),
   }
 }
 

@@ -25,7 +25,6 @@ export class Volume {
   readonly #streams: SlotStreams
   readonly #sets: Pick<InSyncSets, 'of' | 'since' | 'restored'>
   #recordedMs = 0
-  #hasLeft = false
 
   constructor(context: Context, streams: SlotStreams, sets: Pick<InSyncSets, 'of' | 'since' | 'restored'>) {
     this.#context = context
@@ -35,7 +34,7 @@ export class Volume {
 
   statusOf(slot: number): SlotStatus {
     const term = this.#context.table.term(slot)
-    const since = this.#hasLeft ? 'left' : this.#sets.since(slot)
+    const since = this.#sets.since(slot)
     return { term, copy: this.#streams.copyOf(slot), inSync: this.#sets.of(slot), since }
   }
 
@@ -111,7 +110,9 @@ export class Volume {
 
   /** Records a planned stop, after which the other members may go on without a majority. */
   onLeft(): void {
-    this.#hasLeft = true
+    const since = this.#context.view().areAllLeaving ? 'stopped' : 'left'
+    for (let slot = 0; slot < SLOT_COUNT; slot++)
+      if (this.#sets.since(slot) !== 'left') this.#sets.restored(slot, this.#sets.of(slot), since)
     this.#record(SlotSet.all())
   }
 

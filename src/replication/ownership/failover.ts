@@ -14,9 +14,9 @@
  * - A cache (`serve`) uses a current copy (`copy-choice.ts`), also in a minority. If it needs the
  *   volumes of stopped members, it waits for them for at most `maxAbsenceMs`.
  *
- * A slot that never had a primary is taken only when every member that discovery expects has
- * responded, or is known not to run. After `startWaitMs`, the candidate stops waiting and takes the
- * slot under a low-ranking (minority) term.
+ * Without volumes, a slot that never had a primary is taken only when every member that discovery
+ * expects has responded, or is known not to run. After `startWaitMs`, the candidate stops waiting
+ * and takes the slot under a low-ranking (minority) term.
  *
  * A member that was paused, isolated or declared dead cancels its failovers and starts again,
  * because other members may have taken the slots meanwhile.
@@ -433,6 +433,7 @@ export class Failover {
       absent: [...mayRun.keys(), ...(isLoaded ? [] : ['discovery'])].filter((name) => !hasAnswered(name)),
       mayReturn: (name) => !hasAnswered(name) && (hasVolumes || mayRun.get(name) === true),
       hasVolumes,
+      isStore: partition === 'refuse',
       syncsWrites: partition === 'refuse' && store.log?.syncsWrites === true,
       quorum: partition === 'serve' ? view().quorum() : this.#parts.lease.isQuorum(responses.keys()) ? 'most' : 'few',
       isAnyUnknown: silent || members.unknown().length > 0,
@@ -487,7 +488,7 @@ export class Failover {
 
   #decideSlot(
     slot: number,
-    all: Offer[],
+    all: (Answer & Offer)[],
     verdict: Verdict,
     round: Round,
     circumstances: Circumstances,
@@ -531,15 +532,23 @@ export class Failover {
     // own.
     const isNew = this.#context.table.term(slot) === null && !hasVolumes && isAnyUnknown
     if (quorum !== 'most' && !isNew) return 'few'
-    return { offers, isLost: verdict.set !== null && !verdict.isWhole }
+    return { offers, isLost: verdict.awaited.length > 0 || (verdict.set !== null && !verdict.isWhole) }
   }
 
-  #chooseForCache(slot: number, all: Offer[], { set, awaited }: Verdict, circumstances: Circumstances): Choice | Wait {
+  #chooseForCache(
+    slot: number,
+    all: (Answer & Offer)[],
+    { set, awaited, isWhole }: Verdict,
+    circumstances: Circumstances,
+  ): Choice | Wait {
     const { leaving, maxAbsenceMs, members, table } = this.#context
     const known = table.term(slot)
     if (known !== null && circumstances.quorum === 'few' && this.#waitedMs(slot, this.#fewSinceMs) < MINORITY_WAIT_MS)
       return 'few'
-    let offers = currentCopies(all, known ?? set?.term ?? null)
+    // The volume of a member that has left others behind lacks an unknown number of their writes.
+    const usable =
+      isWhole || this.#forced.has(slot) ? all : all.filter(({ copy, since }) => !copy.isRestored || since !== 'left')
+    let offers = currentCopies(usable, known ?? set?.term ?? null)
     const live = offers.filter(({ copy }) => !copy.isRestored)
     if (awaited.length > 0 && !this.#forced.has(slot)) {
       // A cache does not wait for a primary that has crashed or is cut off.
@@ -556,7 +565,7 @@ export class Failover {
         if (awaited.some((name) => set?.members.includes(name))) offers = live
       }
     }
-    return { offers, isLost: !offers.some(({ copy }) => copy.isComplete) }
+    return { offers, isLost: !offers.some(({ copy }) => copy.isComplete && (isWhole || !copy.isRestored)) }
   }
 
   /** For how long the slot has had no owner, counted from `sinceMs` at the earliest. */
@@ -593,7 +602,7 @@ export class Failover {
    * same conditions share one new term, so `terms` caches the new terms across these turns.
    */
   #takeOver(takeovers: Map<number, Takeover>, terms: Map<string, Term>): void {
-    const { clock, discards, hybrid, members, table, view } = this.#context
+    const { clock, discards, hybrid, members, table } = this.#context
     const { lostSlots, streams } = this.#parts
     const groups = new Map<Term, SlotSet>()
     let count = 0
@@ -610,7 +619,7 @@ export class Failover {
         // Without a usable copy, the slot starts empty, and leftover entries are removed. As an
         // exception, the only member of a cluster keeps the entries that it could load from damaged
         // files.
-        const keeps = copy !== null || (view().size === 1 && !members.isAnyAbsent() && table.copyTerm(slot) === null)
+        const keeps = copy !== null || (members.isStandalone() && table.copyTerm(slot) === null)
         if (!keeps && table.hasCopy(slot)) streams.discard(slot)
         if (discards.slots.has(slot)) continue
         count++
@@ -623,6 +632,7 @@ export class Failover {
     for (const [term, slots] of groups) this.#take(slots, term)
     const attempt = this.#attempt
     if (takeovers.size === 0) return
+    if (count > 0) this.#notBeforeMs = clock.now() + YIELD_TO_BETTER_COPY_MS
     clock.after(count === 0 ? RETRY_MS : 0, () => {
       if (this.#context.isFenced() || attempt !== this.#attempt) return
       this.#findUnowned(clock.now())

@@ -26,6 +26,8 @@ export interface Attendance {
   readonly absent: readonly string[]
   /** Whether the member has not answered, and its memory or its volume may still have copies. */
   readonly mayReturn: (name: string) => boolean
+  /** In a store, the history with the higher term is the later one, whatever its time. */
+  readonly isStore: boolean
   readonly hasVolumes: boolean
   /** Whether a crash must not lose a write, which only the primary syncs before it responds. */
   readonly syncsWrites: boolean
@@ -36,19 +38,25 @@ export interface Verdict {
   readonly set: InSyncSet | null
   /** The members that may have writes that the answers lack. Empty if waiting gains nothing. */
   readonly awaited: readonly string[]
-  /** Whether the furthest copy among the answers has every confirmed write. */
+  /** Whether the furthest copy among the answers has every write that was made under `set`. */
   readonly isWhole: boolean
 }
 
 /** `answers` may omit the members that know nothing about the slot. */
 export function judge(answers: readonly Answer[], attendance: Attendance): Verdict {
-  const { absent, hasVolumes, mayReturn, syncsWrites } = attendance
+  const { absent, hasVolumes, isStore, mayReturn, syncsWrites } = attendance
+  const order = isStore ? compareTerms : compareHistories
   const witnesses = answers.filter(({ inSync }) => inSync !== null)
-  const set = witnesses.reduce<InSyncSet | null>((latest, { inSync }) => laterSet(latest, inSync as InSyncSet), null)
+  const set = witnesses.reduce<InSyncSet | null>(
+    (latest, { inSync }) => laterSet(latest, inSync as InSyncSet, order),
+    null,
+  )
   // New volumes look like a new cluster, however many of them have answered.
   if (set === null) return { set, awaited: hasVolumes ? absent : [], isWhole: false }
 
-  const holders = answers.filter(({ name, copy }) => set.members.includes(name) && copy !== null && holds(copy, set))
+  const holders = answers.filter(
+    ({ name, copy }) => set.members.includes(name) && copy !== null && holds(copy, set, order),
+  )
   const durable = holders.filter(({ name, copy }) => !syncsWrites || !copy?.isRestored || copy.term.name === name)
   const areAllHere = holders.length === set.members.length
   const hasAllWrites = areAllHere || durable.length >= Math.max(1, set.members.length - 1)
@@ -60,11 +68,12 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
   const wasWatched =
     witnesses.some(({ since }) => since === 'running') ||
     2 * witnesses.filter(({ since }) => since === 'crashed').length > set.voters
-  const excludesRemnant = areAllHere || (wasWatched && holders.some(({ since }) => since !== 'left'))
+  const excludesRemnant =
+    areAllHere || (wasWatched && holders.some(({ since }) => since === 'running' || since === 'crashed'))
 
   const isProven = hasAllWrites && excludesMajority && excludesRemnant
   const awaited = isProven ? [] : [...new Set([...set.members, ...absent])].filter(mayReturn)
-  return { set, awaited, isWhole: hasAllWrites && awaited.length === 0 }
+  return { set, awaited, isWhole: hasAllWrites && excludesRemnant }
 }
 
 /**
@@ -87,10 +96,10 @@ export function mayConfirm({ members }: InSyncSet, replicas: readonly string[]):
 }
 
 /** Whether the copy is still the one that the set lists, and not an emptied or an older one. */
-function holds({ isComplete, position, term }: Copy, set: InSyncSet): boolean {
-  return isComplete && (sameHistory(term, set.term) ? compareStamps(position, set) : compareTerms(term, set.term)) >= 0
+function holds({ isComplete, position, term }: Copy, set: InSyncSet, order: typeof compareHistories): boolean {
+  return isComplete && (sameHistory(term, set.term) ? compareStamps(position, set) : order(term, set.term)) >= 0
 }
 
-function laterSet(a: InSyncSet | null, b: InSyncSet): InSyncSet {
-  return a !== null && (compareHistories(a.term, b.term) || compareStamps(a, b)) >= 0 ? a : b
+function laterSet(a: InSyncSet | null, b: InSyncSet, order: typeof compareHistories): InSyncSet {
+  return a !== null && (sameHistory(a.term, b.term) ? compareStamps(a, b) : order(a.term, b.term)) >= 0 ? a : b
 }

@@ -129,7 +129,7 @@ export class InSyncSets {
     const voters = members.voters().mayRun.size
     // If all members stop, the primary lists only itself. Its volume then needs no other at a
     // start.
-    const isLast = store.log !== null && [...view().present()].every(({ leaving }) => leaving)
+    const isLast = store.log !== null && view().areAllLeaving
     const endOf: RangeEnd = (from, to) => this.#rangeEnd(from, this.#replicas.rangeEnd(from, to))
     for (const [term, slots] of table.primariesByTerm()) {
       const groups = new Map<string, { set: InSyncSet; replicas: ReplicationSender[]; slots: SlotSet }>()

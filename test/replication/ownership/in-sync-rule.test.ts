@@ -22,7 +22,13 @@ function verdict(listed: string, answered: Answered): string {
   })
   const mayReturn = (name: string): boolean => !(name in answered)
   const absent = [...'abc'].filter(mayReturn)
-  const { awaited, isWhole } = judge(answers, { absent, mayReturn, hasVolumes: true, syncsWrites: false })
+  const { awaited, isWhole } = judge(answers, {
+    absent,
+    mayReturn,
+    isStore: true,
+    hasVolumes: true,
+    syncsWrites: false,
+  })
   return awaited.join('') || (isWhole ? 'whole' : 'lost')
 }
 
