@@ -7,8 +7,8 @@
  * HTTP is on 8080, 8081 and 8082. With another `--base-port P`, all ports lie in the 160 ports from
  * P: each protocol has 20, and HTTP comes first. Other options are passed to every member.
  *
- * Each member keeps its entries in a folder of its own in `data`, or in `--data-dir`. If this
- * option is empty, the entries are lost when the members end.
+ * Each member keeps its entries in a folder of its own in `data/N-nodes`, or in `--data-dir`. If
+ * this option is empty, the entries are lost when the members end.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { parseArgs } from 'node:util'
@@ -37,7 +37,7 @@ const { values, tokens } = parseArgs({
   options: {
     nodes: { type: 'string', default: '3' },
     'base-port': { type: 'string', default: String(DEFAULT_PORTS.http) },
-    'data-dir': { type: 'string', default: process.env['JACKDAW_DATA_DIR'] ?? 'data' },
+    'data-dir': { type: 'string' },
   },
 })
 if (values['help'] === true) {
@@ -46,7 +46,7 @@ if (values['help'] === true) {
   --nodes N        number of nodes (default: 3)
   --base-port P    HTTP port of the first node; the other ports follow within ${BLOCK_PORTS} (default: ${DEFAULT_PORTS.http},
                    with the usual port of each protocol)
-  --data-dir DIR   each node keeps its entries in a folder of DIR; empty: memory only (default: data)
+  --data-dir DIR   each node keeps its entries in a folder of DIR; empty: memory only (default: data/N-nodes)
 
 Other options are passed to every node. "npm start -- --help" lists them.`)
   process.exit()
@@ -61,7 +61,8 @@ const passedOn = tokens.flatMap((token) => {
 })
 
 const HOST = '127.0.0.1'
-const DATA_DIR = values['data-dir']
+/** Each size has its own folder, because a smaller cluster would wait for the other members. */
+const DATA_DIR = values['data-dir'] ?? process.env['JACKDAW_DATA_DIR'] ?? `data/${values.nodes}-nodes`
 const names = Array.from({ length: nodes }, (_, i) => `jackdaw-${i}`)
 const seeds = names.map((name, i) => `${name}=${HOST}:${firstPort('gossip') + i}`).join(',')
 const children = names.map(startNode)
