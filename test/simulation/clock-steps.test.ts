@@ -51,9 +51,9 @@ function found(run: Cluster, prefix: string): number {
 
 /** Has the keys `kept:N`, and the keys `{kept:N}gone` in the same slots. */
 function started(replicas: number): Cluster {
-  // Only a protected copy replaces a slot that has started empty.
-  const evictionPolicy = replicas === 0 ? 'noeviction' : 'allkeys-lhd'
-  const run = cluster({ nodes: 3, seed: 1, replicas, node: { evictionPolicy } })
+  // Without replicas, a cache would start the slots of an absent member empty.
+  const partition = replicas === 0 ? 'refuse' : 'serve'
+  const run = cluster({ nodes: 3, seed: 1, replicas, node: { partition } })
   run.startAll()
   run.untilReady()
   write(run, 'kept:')

@@ -53,8 +53,8 @@ test('snapshot counters do not decrease when the receiver crashes', () => {
   run.close()
 })
 
-test('lost slots with protected keys count as found when their unreachable primary returns, and stay lost if it crashed', () => {
-  const run = cluster({ nodes: 5, seed: 6, replicas: 1, node: { evictionPolicy: 'noeviction' } })
+test('slots that a minority has lost count as found after the partition, and those of crashed members stay lost', () => {
+  const run = cluster({ nodes: 5, seed: 6, replicas: 1 })
   run.startAll()
   run.untilReady()
   run.clock.advance(8000)
@@ -65,15 +65,16 @@ test('lost slots with protected keys count as found when their unreachable prima
       run.network.cut(run.instance(far).host, run.instance(near).host)
     }
   }
-  const total = (counter: 'slotsLostTotal' | 'slotsFoundTotal'): number =>
-    [...run.instances.values()].reduce((sum, { node }) => sum + node.stats().replication[counter], 0)
+  const total = (counter: 'slotsLostTotal' | 'slotsFoundTotal', of = [...run.instances.keys()]): number =>
+    of.reduce((sum, name) => sum + run.instance(name).node.stats().replication[counter], 0)
   run.clock.advance(20_000)
   const lostInPartition = total('slotsLostTotal')
-  assert.ok(lostInPartition > SLOT_COUNT / 16, `${lostInPartition} slots had all copies on the other side`)
+  const lostByMinority = total('slotsLostTotal', names.slice(0, 2))
+  assert.ok(lostByMinority > SLOT_COUNT / 16, `${lostByMinority} slots had all copies on the other side`)
   assert.is(total('slotsFoundTotal'), 0)
   run.network.joinAll()
   run.clock.advance(60_000)
-  assert.equal([total('slotsLostTotal'), total('slotsFoundTotal')], [lostInPartition, lostInPartition])
+  assert.equal([total('slotsLostTotal'), total('slotsFoundTotal')], [lostInPartition, lostByMinority])
   // These members crash and restart empty.
   for (const name of names.slice(0, 2)) run.kill(name)
   run.clock.advance(20_000)
