@@ -71,7 +71,11 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
   const excludesRemnant =
     areAllHere || (wasWatched && holders.some(({ since }) => since === 'running' || since === 'crashed'))
 
-  const isProven = hasAllWrites && excludesMajority && excludesRemnant
+  // A cache waits neither for ever nor for scaled-down pods. So after a stop of all members, any
+  // absent one may have started earlier and gone on alone.
+  const excludesEarlyStart = isStore || witnesses.some(({ since }) => since === 'running' || since === 'crashed')
+
+  const isProven = hasAllWrites && excludesMajority && excludesRemnant && excludesEarlyStart
   const awaited = isProven ? [] : [...new Set([...set.members, ...absent])].filter(mayReturn)
   return { set, awaited, isWhole: hasAllWrites && excludesRemnant }
 }

@@ -201,10 +201,11 @@ test('in a store, another copy waits until no listed one can return, or an opera
   }
 })
 
-test('after a stop of all, a cache waits for the volumes of the in-sync set, and then prefers a miss', () => {
+test('after a stop of all, a cache waits for the absent volumes, and then prefers a miss to an old copy', () => {
   const restored = (...listed: string[]): Scene =>
     new Scene({ own: copyAt(1000, { isRestored: true }), known: null, listed })
-  assert.is(restored('me').after(TICK_MS), 'its copy')
+  const last = restored('me')
+  assert.equal([last.after(MAX_ABSENCE_MS - TICK_MS), last.after(2000)], ['nothing', 'its copy'])
   const old = restored('me', 'owner')
   assert.equal([old.after(MAX_ABSENCE_MS - TICK_MS), old.failover.awaited], ['nothing', ['owner']])
   assert.equal([old.after(CANDIDATE_TIMEOUT_MS + 2000), old.lostSlots.lostTotal], ['an empty slot', 1])
