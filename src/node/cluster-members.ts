@@ -65,7 +65,7 @@ export class ClusterMembers implements Members {
   #isViewLoaded = false
   #viewedAwaited = ''
 
-  constructor(options: ClusterMembersOptions, clock: Clock, membership: Swim) {
+  constructor(options: ClusterMembersOptions, clock: Clock, membership: Swim, hasVolumes: () => boolean) {
     this.#options = options
     this.#clock = clock
     this.#membership = membership
@@ -75,6 +75,7 @@ export class ClusterMembers implements Members {
     this.#awaited.memberUp(options.name)
     this.#voters = new VoterList({
       membership,
+      hasVolumes,
       usesKubernetes: options.usesKubernetes,
       startWaitMs: options.startWaitMs,
       isConfirmedGone: (member) => this.isConfirmedGone(member),
@@ -169,6 +170,14 @@ export class ClusterMembers implements Members {
 
   voters(): ListedVoters {
     return this.#voters.list(this.#clock.now())
+  }
+
+  silentMajority(): readonly string[] {
+    return this.#voters.silentMajority
+  }
+
+  forgetSilentMajority(): void {
+    this.#voters.forgetSilentMajority()
   }
 
   /** Whether the member has left, or Kubernetes has deleted its pod. */

@@ -191,7 +191,7 @@ export class Node {
     this.#hybrid = new HybridClock(clock)
     this.#evictionPolicy = options.evictionPolicy
     this.#membership = this.#makeMembership()
-    const members = new ClusterMembers(options, clock, this.#membership)
+    const members = new ClusterMembers(options, clock, this.#membership, () => this.#store.log !== null)
     this.#members = members
     this.#pairWarning = new PairWarning(members, logger)
     const history = new TimeHistory(RULE_MS)

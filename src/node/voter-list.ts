@@ -6,6 +6,10 @@
  * A voter is any member that discovery expects, even if this member has never met it, and any
  * member that may still be running. In doubt, a member is listed as a voter and assumed to be
  * running. Either mistake can only make this member refuse writes, which is safe.
+ *
+ * A majority that has fallen silent may have replaced this member. If its pods are then deleted,
+ * their volumes still have the later writes. So these members keep counting as running, until they
+ * are no longer a silent majority, or an operator takes over.
  */
 import type { Candidate, DiscoverySnapshot } from '../discovery/index.ts'
 import type { Member, Swim } from '../membership/index.ts'
@@ -17,6 +21,7 @@ export interface VoterListParts {
   readonly membership: Pick<Swim, 'self' | 'member'>
   readonly usesKubernetes: boolean
   readonly startWaitMs: number
+  readonly hasVolumes: () => boolean
   readonly isConfirmedGone: (member: Member) => boolean
   readonly nameOf: (candidate: Candidate) => string
 }
@@ -36,6 +41,8 @@ export class VoterList {
   readonly #met = new Set<string>()
   /** When this member last learned that another process has ended, in monotonic ms. */
   #endedMs = Number.NEGATIVE_INFINITY
+  /** The silent majority, and the number of voters at the time when it fell silent. */
+  #silent: { readonly names: readonly string[]; readonly voters: number } | null = null
 
   constructor(parts: VoterListParts) {
     this.#parts = parts
@@ -89,7 +96,31 @@ export class VoterList {
         mayRun.set(name, !isEnding && names.size > 2 && this.#mayHaveStarted(pod, nowMs))
       }
     }
+    if (this.#parts.hasVolumes()) this.#updateSilentMajority(mayRun)
+    for (const name of this.silentMajority) mayRun.set(name, true)
     return { mayRun, isLoaded }
+  }
+
+  /** The members of the silent majority as of the last `list`. Empty if there is none. */
+  get silentMajority(): readonly string[] {
+    return this.#silent?.names ?? []
+  }
+
+  forgetSilentMajority(): void {
+    this.#silent = null
+  }
+
+  #updateSilentMajority(mayRun: ReadonlyMap<string, boolean>): void {
+    const { membership } = this.#parts
+    const running = [...mayRun.keys()].filter((name) => mayRun.get(name) && name !== membership.self().name)
+    const { names: earlier, voters } = this.#silent ?? { names: running, voters: mayRun.size }
+    const names = earlier.filter((name) => {
+      const member = membership.member(name)
+      return member === undefined || !isLive(member)
+    })
+    // Pods that are only slow to start have not fallen silent.
+    const wasMet = this.#silent !== null || names.some((name) => this.#met.has(name))
+    this.#silent = wasMet && 2 * names.length > voters ? { names, voters } : null
   }
 
   /** Whether a member that has left is not expected to return. */

@@ -8,6 +8,9 @@
  * keeps its writes, because the window of `everysec` is a documented loss. With `always`, a
  * replica's volume can lack the last writes.
  *
+ * Gossip is not modelled. `simulation/volumes.test.ts` covers a member that is cut off while the
+ * others stop, which also takes more steps than the model explores.
+ *
  * One volume may be lost. Its member then learns the highest term again before it votes. In reality
  * it can fail to, if it reaches only a replaced primary: a known limit that needs three faults.
  * Members without volumes are only cut off, also for good, because a restart has the same limit.

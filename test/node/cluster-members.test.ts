@@ -12,7 +12,7 @@ test('a member starts alone only when its view includes the result of discovery'
   const self = { name: 'a', generation: 1, meta: { zone: '' } }
   const membership = { self: () => self, members: () => [], member: () => undefined, disagreement: null }
   const options = { name: 'a', replicas: 1, startWaitMs: 1000, maxAbsenceMs: 0, usesKubernetes: false }
-  const members = new ClusterMembers(options, new FakeClock(), membership as unknown as Swim)
+  const members = new ClusterMembers(options, new FakeClock(), membership as unknown as Swim, () => false)
   members.refreshView(false, {} as FeatureLevel)
   members.discovered({ candidates: [], wanted: [], isLoaded: true })
   assert.equal([members.view.size, members.mayStartAlone()], [2, false])

@@ -157,6 +157,23 @@ for (const partition of ['serve', 'refuse'] as const) {
     },
   )
 
+  scenario('a member that is cut off does not win because the pods of the majority are deleted', (scene) => {
+    scene.cutOff([scene.instance(A)])
+    change(scene)
+    scene.stopInOrder(B, C)
+    scene.clock.advance(WAITED_MS)
+    scene.network.joinAll()
+    if (partition === 'refuse') {
+      scene.platform.scale(1)
+      scene.stopInOrder(A)
+      start(scene, A)
+      scene.clock.advance(WAITED_MS)
+      scene.platform.scale(3)
+    }
+    start(scene, B, C)
+    assertNothingLost(scene)
+  })
+
   scenario('the volume of one member of three is not served', (scene) => {
     scene.kill(A)
     scene.clock.advance(5000)
@@ -183,6 +200,39 @@ test('a single pod with a new volume and no writes does not empty the other volu
     scene.platform.scale(3)
   }
   assertNothingLost(scene)
+})
+
+test('a store refuses writes after its silent majority is scaled down, until an operator takes over', () => {
+  const scene = filled({ partition: 'refuse' })
+  const last = scene.instance(A)
+  scene.cutOff([last])
+  scene.platform.scale(1)
+  scene.stopInOrder(B, C)
+  scene.clock.advance(WAITED_MS)
+  const deletions = DELETED.map((key) => deleteOf(key))
+  assert.ok(scene.send(last, deletions).every(({ error }) => error))
+  last.node.cache.topology.forceFailover()
+  scene.untilAgreed()
+  scene.write(last, deletions)
+  scene.close()
+})
+
+test('old volumes of a cache do not undo what a single pod has written between two stops of all', () => {
+  const scene = filled({ partition: 'serve' })
+  scene.platform.scale(0)
+  scene.stopInOrder(A, B, C)
+  scene.platform.scale(1)
+  start(scene, A)
+  scene.untilAgreed()
+  change(scene)
+  scene.stopInOrder(A)
+  scene.platform.scale(3)
+  start(scene, B, C)
+  scene.clock.advance(WAITED_MS)
+  start(scene, A)
+  scene.untilAgreed()
+  assert.not(hasOldValues(scene))
+  scene.close()
 })
 
 test.run()

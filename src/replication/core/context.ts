@@ -32,6 +32,12 @@ export interface Members {
    * counts as absent.
    */
   isAnyAbsent(): boolean
+  /**
+   * The members that have fallen silent while they were a majority, and whose volumes may therefore
+   * have later writes than this member. See `node/voter-list.ts`.
+   */
+  silentMajority(): readonly string[]
+  forgetSilentMajority(): void
   /** Whether Kubernetes has removed the member in a scale-down. */
   isScaledDown(name: string): boolean
   /** Whether this member runs alone. It may still meet a cluster, or the volumes of one. */

@@ -234,6 +234,7 @@ export class Failover {
    * Returns the number of these slots.
    */
   force(): number {
+    this.#context.members.forgetSilentMajority()
     this.#forced = this.#unownedSlots.copy()
     return this.#forced.size
   }
@@ -513,7 +514,8 @@ export class Failover {
     // term, and the next round chooses again.
     if (!sameProcess(known, self())) {
       const hasLiveOwner = known !== null && !members.isGone(known.name, known.generation)
-      if (own === undefined && hasLiveOwner) table.copyIncomplete(slot)
+      // A copy is given up only after it has been compared with that of the primary.
+      if (own === undefined && hasLiveOwner && round.responses.has(known.name)) table.copyIncomplete(slot)
       if (own !== best) return 'better'
       if (own === undefined && (hasLiveOwner || leaving() || this.#hasPredecessors(slot, round))) return 'better'
     }

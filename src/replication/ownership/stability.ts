@@ -81,7 +81,8 @@ export class Stability {
   review(nowMs: number): void {
     const { hybrid, members, store, table, view } = this.#context
     if (members.unreachable().length > 0) this.#noteTrouble()
-    if (view().quorum() !== 'most') this.#minorityMs = nowMs
+    const isOutvoted = members.silentMajority().some((name) => !members.isScaledDown(name))
+    if (view().quorum() !== 'most' || isOutvoted) this.#minorityMs = nowMs
     if (members.unknown().length > 0 || (store.log !== null && members.isAnyAbsent())) this.#absenceMs = nowMs
     // Old invalidation rules are kept while any member is absent or out of contact, because that
     // member may not have received them yet.

@@ -172,7 +172,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'other-history-kept': {
     consequence: 'a deposed primary keeps its entries, so they return with the next failover',
     rewrites: [
-      { file: 'replication/local-replicas.ts', find: '    this.#streams.empty(slot)\n', replace: '' },
+      { file: 'replication/local-replicas.ts', find: 'else this.#streams.empty(slot)', replace: '' },
       { file: 'replication/local-replicas.ts', find: 'this.#isEqual(check) ?? true', replace: 'true' },
     ],
     seed: 10,
@@ -252,7 +252,20 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       { file: 'replication/ownership/failover.ts', find: 'this.#waitedMs(slot) < maxAbsenceMs', replace: 'false' },
     ],
-    seed: 13,
+    file: 'volumes.test.ts',
+    test: 'members that stop one by one and start in the order jackdaw-0,jackdaw-1,jackdaw-2 lose nothing (serve)',
+  },
+  'early-start-ignored': {
+    consequence: 'volumes from before a scale-down undo the writes of the pod that went on alone',
+    rewrites: [{ file: 'replication/ownership/in-sync-rule.ts', find: ' && excludesEarlyStart', replace: '' }],
+    file: 'volumes.test.ts',
+    test: 'old volumes of a cache do not undo what a single pod has written between two stops of all',
+  },
+  'silent-majority-forgotten': {
+    consequence: 'a replaced primary serves again when the pods of the majority are deleted',
+    rewrites: [{ file: 'node/voter-list.ts', find: 'this.#parts.hasVolumes()', replace: 'false' }],
+    file: 'volumes.test.ts',
+    test: 'a member that is cut off does not win because the pods of the majority are deleted (refuse)',
   },
   'old-volume-served': {
     consequence: 'after all members have restarted, an old volume takes over, and later writes are lost',
