@@ -221,6 +221,10 @@ export class ClusterMembers implements Members {
     ])
   }
 
+  unknownPods(): string[] {
+    return this.#options.usesKubernetes ? this.unknown() : []
+  }
+
   unreachable(): string[] {
     const nowMs = this.#clock.now()
     return this.#mayRun([...this.#ring.names(nowMs), ...this.#ring.missing(nowMs)])

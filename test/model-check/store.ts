@@ -253,6 +253,7 @@ function failovers(state: State, member: Member, step: Step, omitted?: Rule): vo
     const absent = namesOf(others.filter((other) => !reached.includes(other)))
     const verdict = judge(answers, {
       absent,
+      running: absent,
       mayReturn: (name) => absent.includes(name),
       isStore: true,
       hasVolumes: state.volumes !== 'none',

@@ -58,6 +58,7 @@ export function newTable(): SlotTable {
 export const ALL_LIVE: Members = {
   isGone: () => false,
   unknown: () => [],
+  unknownPods: () => [],
   unreachable: () => [],
   isAnyAbsent: () => false,
   silentMajority: () => [],

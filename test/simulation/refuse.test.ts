@@ -10,6 +10,7 @@ import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { LEASE_MS } from '../../src/replication/options.ts'
 import { type Cluster, type ClusterOptions, cluster, type Instance, set } from '../support/cluster.ts'
 import { rounds } from '../support/rounds.ts'
+import { keysOf, Scene } from '../support/scene.ts'
 
 const test = suite('simulation: one writer with partition=refuse')
 
@@ -278,5 +279,17 @@ for (let seed = 1; seed <= rounds(3, 30); seed++) {
     run.close()
   })
 }
+
+test('new pods do not start empty while the pod with the entries runs and is cut off', () => {
+  const scene = new Scene({ nodes: 1, seed: 1, node: { partition: 'refuse' } })
+  const [first, keys] = [scene.instance('jackdaw-0'), keysOf('key-', 100)]
+  scene.setAll(first, keys, 'kept')
+  scene.platform.scale(3)
+  for (const name of ['jackdaw-1', 'jackdaw-2']) scene.start(name)
+  scene.cutOff([first], 50_000)
+  scene.heal()
+  assert.equal(scene.read(first, keys), ['kept'])
+  scene.close()
+})
 
 test.run()

@@ -25,6 +25,8 @@ export interface Members {
    * to be alive, nor known to have ended or been stopped.
    */
   unknown(): readonly string[]
+  /** The unknown members whose pods are running. Empty without Kubernetes. */
+  unknownPods(): readonly string[]
   /** Members that may be running on the other side of a partition. */
   unreachable(): readonly string[]
   /**

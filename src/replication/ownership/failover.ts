@@ -16,7 +16,7 @@
  *
  * Without volumes, a slot that never had a primary is taken only when every member that discovery
  * expects has responded, or is known not to run. After `startWaitMs`, the candidate stops waiting
- * and takes the slot under a low-ranking (minority) term.
+ * and takes the slot under a low-ranking (minority) term. A store keeps waiting for running pods.
  *
  * A member that was paused, isolated or declared dead cancels its failovers and starts again,
  * because other members may have taken the slots meanwhile.
@@ -432,6 +432,7 @@ export class Failover {
     const hasVolumes = store.log !== null
     return {
       absent: [...mayRun.keys(), ...(isLoaded ? [] : ['discovery'])].filter((name) => !hasAnswered(name)),
+      running: members.unknownPods(),
       mayReturn: (name) => !hasAnswered(name) && (hasVolumes || mayRun.get(name) === true),
       hasVolumes,
       isStore: partition === 'refuse',

@@ -24,6 +24,10 @@ export interface Answer extends SlotStatus {
 export interface Attendance {
   /** The members that should exist, or may be running, and have not answered. */
   readonly absent: readonly string[]
+  /**
+   * The absent members that Kubernetes reports as running. A static seed may never have started.
+   */
+  readonly running: readonly string[]
   /** Whether the member has not answered, and its memory or its volume may still have copies. */
   readonly mayReturn: (name: string) => boolean
   /** In a store, the history with the higher term is the later one, whatever its time. */
@@ -44,15 +48,15 @@ export interface Verdict {
 
 /** `answers` may omit the members that know nothing about the slot. */
 export function judge(answers: readonly Answer[], attendance: Attendance): Verdict {
-  const { absent, hasVolumes, isStore, mayReturn, syncsWrites } = attendance
+  const { absent, hasVolumes, isStore, mayReturn, running, syncsWrites } = attendance
   const order = isStore ? compareTerms : compareHistories
   const witnesses = answers.filter(({ inSync }) => inSync !== null)
   const set = witnesses.reduce<InSyncSet | null>(
     (latest, { inSync }) => laterSet(latest, inSync as InSyncSet, order),
     null,
   )
-  // New volumes look like a new cluster, however many of them have answered.
-  if (set === null) return { set, awaited: hasVolumes ? absent : [], isWhole: false }
+  // New volumes and new processes look like a new cluster, however many of them have answered.
+  if (set === null) return { set, awaited: hasVolumes ? absent : isStore ? running : [], isWhole: false }
 
   const holders = answers.filter(
     ({ name, copy }) => set.members.includes(name) && copy !== null && holds(copy, set, order),
