@@ -55,7 +55,6 @@ export class AckWaiters {
     const open = new Set([...counted, ...complete])
     const held = new Set<ReplicationSender>()
     const cancels: (() => void)[] = []
-    const heldInSync: string[] = []
     const term = this.#table.knownTerm(slot)
     let isVoid = false
     let isHeld = false
@@ -69,20 +68,23 @@ export class AckWaiters {
       done(confirmed)
     }
     const confirm = (): void => {
-      if (this.#sets.confirms(slot, term, heldInSync)) finish(true)
+      // A replica can acknowledge the write first, and be found in sync afterwards.
+      const inSync: string[] = []
+      for (const one of held)
+        if (complete.includes(one) || one.state(slot) === ReplicaState.InSync) inSync.push(one.peer.name)
+      if (this.#sets.confirms(slot, term, inSync)) finish(true)
       else if (!over) this.#sets.listeners.add(confirm)
     }
     const timer = this.#clock.after(timeoutMs, () => finish(false))
     if (open.size === 0) finish(false)
-    for (const sender of [...open]) {
+    // The other replicas are asked too. After a transfer, the set lists the leaving old primary.
+    for (const sender of [...this.#replicas.of(slot)]) {
       const cancel = sender.onAcknowledged(slot, (arrival) => {
-        open.delete(sender)
+        const wasOpen = open.delete(sender)
         if (arrival === 'held') held.add(sender)
-        if (arrival === 'held' && (complete.includes(sender) || sender.state(slot) === ReplicaState.InSync))
-          heldInSync.push(sender.peer.name)
         // The result `void` means that the replica is alive but lacks the write, for example
         // because it has become the slot's primary itself.
-        isVoid ||= arrival === 'void' && (all || complete.includes(sender))
+        isVoid ||= wasOpen && arrival === 'void' && (all || complete.includes(sender))
         const isInComplete =
           complete.some((one) => held.has(one)) || (!isVoid && !complete.some((one) => open.has(one)))
         const isEnough = all ? !isVoid && open.size === 0 : isInComplete

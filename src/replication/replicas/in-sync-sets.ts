@@ -46,7 +46,7 @@ interface Witness {
 const NONE: readonly InSyncSet[] = []
 
 export class InSyncSets {
-  /** Functions to call whenever a proposed set has become the recorded one. */
+  /** Functions to call whenever sets or their replicas may have changed. */
   readonly listeners = new Set<() => void>()
   readonly #context: Context
   readonly #replicas: Replicas
@@ -194,7 +194,7 @@ export class InSyncSets {
       (slot) => !this.#isSettled(slot) && this.#isQuorum(senders.filter((one) => this.#witness(one).stored.has(slot))),
     )
     for (const slot of accepted) this.#record(slot, this.#latest(slot) as InSyncSet)
-    if (accepted.size > 0) for (const listener of [...this.listeners]) listener()
+    for (const listener of [...this.listeners]) listener()
   }
 
   #send(sender: ReplicationSender, slots: SlotSet): void {

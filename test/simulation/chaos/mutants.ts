@@ -240,7 +240,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/replicas/ack-waiters.ts',
-        find: 'this.#sets.confirms(slot, term, heldInSync)',
+        find: 'this.#sets.confirms(slot, term, inSync)',
         replace: 'true',
       },
     ],

@@ -22,6 +22,7 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [831773, 'a member learned an earlier term of its own, and began no failover until its view changed'],
   [982047, 'members exited to get a higher generation after a step back of the clocks, and nothing restarted them'],
   [1224516, 'a silent replica got no substitute, because the only other member was leaving'],
+  [100145, 'a write just after a transfer did not wait for the old primary, which alone could confirm it'],
 ])
 
 /** One test for each seed. */
