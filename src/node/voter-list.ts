@@ -41,6 +41,11 @@ export class VoterList {
   readonly #met = new Set<string>()
   /** When this member last learned that another process has ended, in monotonic ms. */
   #endedMs = Number.NEGATIVE_INFINITY
+  /**
+   * The members that this member has seen alive and has not heard leaving, even if their pod is
+   * gone.
+   */
+  readonly #notLeft = new Set<string>()
   /** The silent majority, and the number of voters at the time when it fell silent. */
   #silent: { readonly names: readonly string[]; readonly voters: number } | null = null
 
@@ -50,6 +55,7 @@ export class VoterList {
 
   memberUp(name: string): void {
     this.#met.add(name)
+    if (this.#parts.hasVolumes()) this.#notLeft.add(name)
   }
 
   discovered(snapshot: DiscoverySnapshot, nowMs: number): void {
@@ -96,7 +102,7 @@ export class VoterList {
         mayRun.set(name, !isEnding && names.size > 2 && this.#mayHaveStarted(pod, nowMs))
       }
     }
-    if (this.#parts.hasVolumes()) this.#updateSilentMajority(mayRun)
+    this.#updateSilentMajority([...mayRun.keys()], pods)
     for (const name of this.silentMajority) mayRun.set(name, true)
     return { mayRun, isLoaded }
   }
@@ -107,19 +113,24 @@ export class VoterList {
   }
 
   forgetSilentMajority(): void {
+    for (const name of this.silentMajority) if (!this.#met.has(name)) this.#notLeft.delete(name)
     this.#silent = null
   }
 
-  #updateSilentMajority(mayRun: ReadonlyMap<string, boolean>): void {
+  #updateSilentMajority(listed: readonly string[], pods: ReadonlyMap<string, Candidate>): void {
     const { membership } = this.#parts
-    const running = [...mayRun.keys()].filter((name) => mayRun.get(name) && name !== membership.self().name)
-    const { names: earlier, voters } = this.#silent ?? { names: running, voters: mayRun.size }
+    for (const name of this.#notLeft)
+      if ((membership.member(name)?.state ?? 'left') === 'left') this.#notLeft.delete(name)
+    const all = [...new Set([...listed, ...this.#notLeft])]
+    const { names: earlier, voters } = this.#silent ?? { names: all, voters: all.length }
     const names = earlier.filter((name) => {
-      const member = membership.member(name)
-      return member === undefined || !isLive(member)
+      const [member, pod] = [membership.member(name), pods.get(name)]
+      if (name === membership.self().name || (member !== undefined && isLive(member))) return false
+      const isUnmetPod = pod?.isStopped === false && pod.uid !== member?.meta.uid
+      return this.#silent !== null || this.#notLeft.has(name) || isUnmetPod
     })
     // Pods that are only slow to start have not fallen silent.
-    const wasMet = this.#silent !== null || names.some((name) => this.#met.has(name))
+    const wasMet = this.#silent !== null || names.some((name) => this.#notLeft.has(name))
     this.#silent = wasMet && 2 * names.length > voters ? { names, voters } : null
   }
 
