@@ -298,7 +298,8 @@ export class SlotTable {
    * replaces the term that was known so far.
    *
    * In a store, the higher term always wins. In a cache, it normally does. If both terms belong to
-   * the same process, the later term wins, because the process has given up the earlier one.
+   * the same process and one has no quorum, the later term wins, because the process has given up
+   * the earlier one.
    *
    * Two special rules apply if one of the two primaries has ended and the other is live. A later
    * term of the live primary wins even if its rank is lower, so that the slot can be taken over. A
@@ -389,7 +390,7 @@ export class SlotTable {
     if (known === null) return true
     const order = compareTerms(term, known)
     if (order === 0 || this.#partition === 'refuse') return order > 0
-    if (sameProcess(term, known)) return compareStamps(term, known) > 0
+    if (sameProcess(term, known) && !(term.hasQuorum && known.hasQuorum)) return compareStamps(term, known) > 0
     const gone = this.#events.isGone(term.name, term.generation)
     if (gone === this.#events.isGone(known.name, known.generation)) return order > 0
     const later = compareAges(term, known) > 0

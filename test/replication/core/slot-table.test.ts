@@ -399,4 +399,17 @@ test('a new history is reported before the primary gives up its role, and a tran
   assert.equal([histories, table.failedOverMs(SLOT)], [[`b in role ${Role.Primary}`], 0])
 })
 
+test('a failover wins over a late transfer to the same process, whichever is learned first', () => {
+  const failover = term('b', 2000)
+  const transfer = { ...term('b', 2001), history: term('a', 1000).history }
+  for (const terms of [
+    [failover, transfer],
+    [transfer, failover],
+  ]) {
+    const { table } = new Observer()
+    for (const one of terms) table.adopt(SLOT, one)
+    assert.is(table.term(SLOT), failover)
+  }
+})
+
 test.run()
