@@ -82,7 +82,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
       },
       { file: 'node/node.ts', find: '&& (this.#membership.joined || this.#members.mayStartAlone())', replace: '' },
     ],
-    seed: 22,
+    seed: 54,
   },
   'in-sync-after-declared-dead': {
     consequence: 'a member that was declared dead reports its copies as in sync, although it has missed writes',
