@@ -123,7 +123,10 @@ test('the old copy leaves memory if the store must forget rules', () => {
 
 test('the old copy leaves memory with a warning before both copies exceed the limit', () => {
   let warnings = 0
-  const [store, logger] = [storeOf(16 * MIB, 'noeviction'), { ...SILENT, warn: () => warnings++ }]
+  const warn = (fields: object): void => {
+    if ('isOnDisk' in fields) warnings++
+  }
+  const [store, logger] = [storeOf(16 * MIB, 'noeviction'), { ...SILENT, warn }]
   const replica = new Replica({ partition: 'refuse', store, logger }).old()
   const large = (i: number) => entry(keyOf(`large-${i}`), 'x'.repeat(MIB / 128), OLD_MS)
   for (let i = 0; i < 4 * 128; i++) store.apply(large(i), 1)
