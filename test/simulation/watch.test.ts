@@ -90,23 +90,23 @@ for (const nodes of [1, 3]) {
 }
 
 test('a value that came and went at another primary aborts EXEC, also after the slot has returned', async () => {
-  const scene = new SimulatedResp({ nodes: 1, seed: 2, replicas: 0 })
+  const scene = new SimulatedResp({ nodes: 2, seed: 2, replicas: 0 })
   const { run } = scene
   try {
     const keys = Array.from({ length: 12 }, (_, i) => `key-${i}`)
     const watchers = new Map<string, Say>()
     for (const key of keys) watchers.set(key, await scene.connect('jackdaw-0'))
     for (const [key, say] of watchers) await say(`WATCH ${key}`)
-    run.platform.scale(2)
-    const { node } = run.start('jackdaw-1')
+    run.platform.scale(3)
+    const { node } = run.start('jackdaw-2')
     await scene.advance(20_000)
     const moved = keys.filter((key) => node.isPrimary(slotOf(Buffer.from(key))))
     assert.ok(moved.length > 0 && moved.length < keys.length)
-    const writer = await scene.connect('jackdaw-1')
+    const writer = await scene.connect('jackdaw-2')
     for (const key of moved) await writer(`SET ${key} v PX 50`)
     await scene.advance(2000)
-    run.platform.scale(1)
-    run.stop('jackdaw-1', () => {})
+    run.platform.scale(2)
+    run.stop('jackdaw-2', () => {})
     await scene.advance(10_000)
     for (const [key, say] of watchers) assert.is(await executes(say, 'PING'), !moved.includes(key), key)
   } finally {
