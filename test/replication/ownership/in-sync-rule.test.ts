@@ -24,6 +24,7 @@ function verdict(listed: string, answered: Answered): string {
   const absent = [...'abc'].filter(mayReturn)
   const { awaited, isWhole } = judge(answers, {
     absent,
+    running: [],
     mayReturn,
     isStore: true,
     hasVolumes: true,
