@@ -49,6 +49,7 @@
   expr: >-
     (sum(jackdaw_slots_failed_over_total{<selector>} and (time() - jackdaw_process_start_time_seconds{<selector>} < 900)) >= 16384)
     and count(jackdaw_build_info{<selector>} offset 20m) > 0
+    unless max(jackdaw_disk_free_bytes{<selector>}) > 0
   for: 1m
   labels: { severity: critical }
   annotations:

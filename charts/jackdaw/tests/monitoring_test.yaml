@@ -59,7 +59,7 @@ tests:
           path: "spec.groups[0].rules[5].expr"
           value: >-
             (sum(jackdaw_slots_failed_over_total{namespace="caches",pod=~"jackdaw-[0-9]+"} and (time() - jackdaw_process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"} < 900)) >= 16384)
-            and count(jackdaw_build_info{namespace="caches",pod=~"jackdaw-[0-9]+"} offset 20m) > 0
+            and count(jackdaw_build_info{namespace="caches",pod=~"jackdaw-[0-9]+"} offset 20m) > 0 unless max(jackdaw_disk_free_bytes{namespace="caches",pod=~"jackdaw-[0-9]+"}) > 0
       - equal:
           path: "spec.groups[0].rules[17].expr"
           value: changes(max by (pod) (jackdaw_process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"})[30m:30s]) > 2
