@@ -267,12 +267,16 @@ export class MemoryPressure {
    * respond. `ring` includes the absent members that count.
    */
   #isStandIn(slot: number, ring: Ring = this.#context.view().fullRing): boolean {
-    const { self, view } = this.#context
+    const { self, store, view } = this.#context
     const primary = this.#streams.of(slot)?.peer.name
     // If the slot's primary is gone or leaving, this member may need its copy to take the slot
     // over. So the copy is not treated as a mere stand-in for an absent member, because stand-in
     // copies are emptied when memory is short.
-    if (primary === undefined || !view().isAvailable(primary)) return false
+    if (primary === undefined) return false
+    // A primary with a volume brings the slot back, so no key is evicted to take it over. Without
+    // replicas, every rolling update depends on these takeovers.
+    const returnsWithSlot = view().isLeaving(primary) && store.log !== null && view().replicas > 0
+    if (!view().isAvailable(primary) && !returnsWithSlot) return false
     return !view().isAssigned(slot, self().name, ring)
   }
 
