@@ -21,7 +21,7 @@ import type { RequestBatch } from '../model/request-batch.ts'
 import { SLOT_COUNT, slotOf } from '../model/slot.ts'
 import { filterRanges } from '../model/slot-ranges.ts'
 import { SlotSet } from '../model/slot-set.ts'
-import { compareVersions } from '../model/version.ts'
+import { compareStamps, compareVersions } from '../model/version.ts'
 import { sameHistory, sameTerm, type Term } from '../placement/index.ts'
 import type { Context } from './core/context.ts'
 import { type Copy, encodeTerms } from './core/messages.ts'
@@ -64,6 +64,10 @@ export class LocalReplicas implements ReceiverEvents {
    * received the replication stream without a gap.
    */
   differedTotal = 0
+  /**
+   * Counts the copies from the volume that were replaced by a history that knew nothing of theirs.
+   */
+  divergedTotal = 0
   readonly #context: Context
   readonly #parts: LocalReplicaParts
   readonly #streams: SlotStreams
@@ -312,7 +316,11 @@ export class LocalReplicas implements ReceiverEvents {
         if (isEqual) this.#markEqual(term, slot)
         else if (!isContinued || table.isCopyComplete(slot)) {
           if (isContinued) this.differedTotal++
-          if (before?.isComplete && term.history.source === null && !sameHistory(before.term, term)) unrelated++
+          if (before?.isComplete && !sameHistory(before.term, term)) {
+            const hasDiverged = before.isRestored && compareStamps(before.term.history, term.history.fork) > 0
+            if (hasDiverged) this.divergedTotal++
+            if (hasDiverged || term.history.source === null) unrelated++
+          }
           this.#replace(slot, before)
         }
       }
@@ -320,7 +328,7 @@ export class LocalReplicas implements ReceiverEvents {
     if (unrelated > 0)
       logger.warn(
         { primary: term.name, slots: unrelated },
-        'copies discarded: their slots have started empty meanwhile',
+        'copies discarded: their slots have started empty or from older copies meanwhile',
       )
   }
 

@@ -653,7 +653,7 @@ export class Replication {
       longestPauseMs: this.#transfer.longestPauseMs,
       failedOverTotal: this.#failover.failedOverTotal,
       /** Slots taken over without a complete copy. */
-      slotsLostTotal: this.#lostSlots.lostTotal,
+      slotsLostTotal: this.#lostSlots.lostTotal + this.#localReplicas.divergedTotal,
       /**
        * The number of slots that were taken over without a complete copy, and for which a member
        * later returned with a better copy.

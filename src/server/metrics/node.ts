@@ -215,7 +215,7 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
   )
   counter(
     'slots_lost_total',
-    'Slots taken over by failover although no complete copy of them could be reached.',
+    'Slots taken over although no complete copy could be reached, or whose later copy on a volume was replaced.',
     ({ replication }) => replication.slotsLostTotal,
   )
   counter(
