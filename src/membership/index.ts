@@ -1,6 +1,7 @@
 /** The public interface of membership, and SWIM, which implements it. */
 
 export type { Member, MemberMeta, MembershipEvents } from './membership.ts'
+export { MAX_META_REPLICAS } from './membership.ts'
 export type { OwnIdentity } from './own-record.ts'
 export type { Destination } from './record.ts'
 export { KeyRing } from './signing/key-ring.ts'

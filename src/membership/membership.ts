@@ -57,6 +57,8 @@ export interface MemberMeta {
   readonly featureLevel: number
   /** The highest feature level that the member supports. */
   readonly maxFeatureLevel: number
+  /** The member's option `replicas`. `MAX_META_REPLICAS` stands for `all`. */
+  readonly replicas: number
   /**
    * The ports on which the member serves clients. Their host is the same as in the member's gossip
    * address.
@@ -65,6 +67,7 @@ export interface MemberMeta {
 }
 
 export const MAX_META_BYTES = 512
+export const MAX_META_REPLICAS = 0xffff
 
 export interface Member {
   readonly name: string

@@ -172,8 +172,9 @@ export class ClusterMembers implements Members {
     return this.#voters.list(this.#clock.now())
   }
 
-  silentMajority(): readonly string[] {
-    return this.#voters.silentMajority
+  fewestReplicas(): number {
+    const others = this.#membership.members().filter(isLive)
+    return Math.min(this.#options.replicas, ...others.map(({ meta }) => meta.replicas))
   }
 
   forgetSilentMajority(): void {
@@ -244,8 +245,19 @@ export class ClusterMembers implements Members {
     return this.isAnyMissing() || !this.#areLive(this.#snapshot.wanted)
   }
 
-  isStandalone(): boolean {
+  isAnyPending(): boolean {
+    const { candidates, wanted } = this.#snapshot
+    const runs = (name: string): boolean =>
+      candidates.some((pod) => pod.name === name && !pod.isStopped && !pod.stopping)
+    return this.#options.usesKubernetes && !wanted.every((name) => runs(name) || this.#areLive([name]))
+  }
+
+  isAlone(): boolean {
     return this.view.size === 1 && !this.isAnyAbsent()
+  }
+
+  isStandalone(): boolean {
+    return !this.#options.usesKubernetes && this.isAlone()
   }
 
   #areLive(names: readonly string[]): boolean {

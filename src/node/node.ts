@@ -24,6 +24,7 @@ import type { Random } from '../lib/random.ts'
 import type { TimeStats } from '../membership/cluster-time.ts'
 import {
   DISAGREEMENTS,
+  MAX_META_REPLICAS,
   type Member,
   type MembershipEvents,
   type MembershipStats,
@@ -599,7 +600,7 @@ export class Node {
 
   #makeMembership(): Swim {
     const { clock, membership } = this.#parts
-    const { name, gossipAddress, peerAddress, podUid, zone } = this.#options
+    const { name, gossipAddress, peerAddress, podUid, replicas, zone } = this.#options
     const meta = {
       peerAddress,
       uid: podUid,
@@ -612,6 +613,7 @@ export class Node {
       protocolMin: PROTOCOL_MIN,
       protocolMax: PROTOCOL_MAX,
       protocolPorts: NO_PORTS,
+      replicas: Math.min(replicas, MAX_META_REPLICAS),
       featureLevel: 0,
       maxFeatureLevel: FEATURE_LEVEL,
     }

@@ -103,17 +103,12 @@ export class VoterList {
       }
     }
     this.#updateSilentMajority([...mayRun.keys()], pods)
-    for (const name of this.silentMajority) mayRun.set(name, true)
+    for (const name of this.#silent?.names ?? []) mayRun.set(name, true)
     return { mayRun, isLoaded }
   }
 
-  /** The members of the silent majority as of the last `list`. Empty if there is none. */
-  get silentMajority(): readonly string[] {
-    return this.#silent?.names ?? []
-  }
-
   forgetSilentMajority(): void {
-    for (const name of this.silentMajority) if (!this.#met.has(name)) this.#notLeft.delete(name)
+    for (const name of this.#silent?.names ?? []) if (!this.#met.has(name)) this.#notLeft.delete(name)
     this.#silent = null
   }
 

@@ -47,14 +47,16 @@ export class Lifecycle {
    * can still make room for them when their primary stops.
    */
   hasAssignedCopies(): boolean {
-    const { store, table } = this.#context
+    const { members, store, table } = this.#context
     const [self, view] = [this.#context.self().name, this.#context.view()]
     const waits = this.#parts.failover.failedOverTotal === 0 || this.#parts.pressure.refusedTotal === 0
+    // A primary sends copies according to its own option `replicas`.
+    const copies = Math.min(members.fewestReplicas() + 1, view.copyCount)
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (table.holds(slot)) continue
       if (table.unowned.has(slot)) return false
       if (store.evictsAnyKey && this.#parts.pressure.isPostponed(slot)) continue
-      if (waits && view.isAssigned(slot, self) && !table.isInSync(slot)) return false
+      if (waits && view.ring.rank(slot, self, copies) < copies && !table.isInSync(slot)) return false
     }
     return true
   }

@@ -280,6 +280,7 @@ const META: MemberMeta = {
   protocolMax: 3,
   featureLevel: 4,
   maxFeatureLevel: 5,
+  replicas: 12,
   protocolPorts: { http: 6, resp: 7, cluster: 8, text: 9, grpc: 10 },
 }
 

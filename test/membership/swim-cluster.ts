@@ -159,5 +159,6 @@ export function meta(uid: string, host: string = 'host'): MemberMeta {
     protocolPorts: { http: 8080, resp: 6379, cluster: 6380, text: 31_337, grpc: 50_051 },
     featureLevel: 1,
     maxFeatureLevel: 1,
+    replicas: 1,
   }
 }

@@ -61,9 +61,11 @@ export const ALL_LIVE: Members = {
   unknownPods: () => [],
   unreachable: () => [],
   isAnyAbsent: () => false,
-  silentMajority: () => [],
+  isAnyPending: () => false,
+  fewestReplicas: () => 1,
   forgetSilentMajority: () => {},
   isScaledDown: () => false,
+  isAlone: () => false,
   isStandalone: () => false,
   voters: () => ({ mayRun: new Map(), isLoaded: true }),
 }

@@ -51,6 +51,7 @@ async function observe(
     protocolPorts: NO_PORTS,
     featureLevel: 0,
     maxFeatureLevel: 1,
+    replicas: 1,
   }
   const membership = gossip.membership(
     { name, generation: 1, address, meta },

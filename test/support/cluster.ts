@@ -53,6 +53,8 @@ const LAST_REQUESTS_MS = 500
 
 export interface StartOptions {
   /** Default: the same for all members. */
+  readonly replicas?: number
+  /** Default: the same for all members. */
   readonly maxMemoryBytes?: number
   /**
    * How far the wall clock of the machine is ahead. Default: the same as for the last process with
@@ -117,7 +119,13 @@ export class Cluster {
    */
   start(
     name: string,
-    { wallOffsetMs = this.#wallOffsetsMs.get(name) ?? 0, maxMemoryBytes, inPlaceOf, advertised }: StartOptions = {},
+    {
+      wallOffsetMs = this.#wallOffsetsMs.get(name) ?? 0,
+      maxMemoryBytes,
+      replicas,
+      inPlaceOf,
+      advertised,
+    }: StartOptions = {},
   ): Instance {
     const number = ++this.#hosts
     const host = inPlaceOf?.host ?? `10.0.${number >> 8}.${number & 255}`
@@ -138,7 +146,7 @@ export class Cluster {
         peerAddress: `${advertised ?? host}:${PEER_PORT}`,
         podUid: uid,
         zone: this.#options.zones?.[this.platform.ordinalOf(name)] ?? '',
-        replicas: this.#options.replicas ?? 1,
+        replicas: replicas ?? this.#options.replicas ?? 1,
         maxMemoryBytes: 64 * 1024 * 1024,
         evictionPolicy: 'allkeys-lhd',
         limits: { maxKeyBytes: 1024, maxValueBytes: 1024 * 1024 },

@@ -45,6 +45,7 @@ const META = struct({
   protocolMin: u8,
   protocolMax: u8,
   protocolPorts: struct({ http: u16, resp: u16, cluster: u16, text: u16, grpc: u16 }),
+  replicas: u16,
   featureLevel: u8,
   maxFeatureLevel: u8,
 })

@@ -34,15 +34,19 @@ export interface Members {
    * counts as absent.
    */
   isAnyAbsent(): boolean
-  /**
-   * The members that have fallen silent while they were a majority, and whose volumes may therefore
-   * have later writes than this member. See `node/voter-list.ts`.
-   */
-  silentMajority(): readonly string[]
+  /** Whether Kubernetes wants a pod that does not run. */
+  isAnyPending(): boolean
+  /** Stops counting the deleted pods of a majority as voters. See `node/voter-list.ts`. */
   forgetSilentMajority(): void
+  /** The lowest option `replicas` of the live members. They differ while an update changes it. */
+  fewestReplicas(): number
   /** Whether Kubernetes has removed the member in a scale-down. */
   isScaledDown(name: string): boolean
   /** Whether this member runs alone. It may still meet a cluster, or the volumes of one. */
+  isAlone(): boolean
+  /**
+   * Whether this member runs alone and outside Kubernetes, where no scale-up brings other volumes.
+   */
   isStandalone(): boolean
   /**
    * Returns the members that vote on a primary's majority lease. These are all members that

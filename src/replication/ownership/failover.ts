@@ -440,7 +440,7 @@ export class Failover {
       quorum: partition === 'serve' ? view().quorum() : this.#parts.lease.isQuorum(responses.keys()) ? 'most' : 'few',
       isAnyUnknown: silent || members.unknown().length > 0,
       unreachable: members.unreachable(),
-      isUnused: members.isStandalone() && store.highestStamp.ms === 0,
+      isUnused: members.isAlone() && store.highestStamp.ms === 0,
     }
   }
 

@@ -9,6 +9,7 @@
  *   writes, because no other member can depose it.
  */
 
+import { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../core/context.ts'
 import { CALM_MS, QUORUM_TERM_AFTER_MS } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
@@ -81,8 +82,13 @@ export class Stability {
   review(nowMs: number): void {
     const { hybrid, members, store, table, view } = this.#context
     if (members.unreachable().length > 0) this.#noteTrouble()
-    const isOutvoted = members.silentMajority().some((name) => !members.isScaledDown(name))
-    if (view().quorum() !== 'most' || isOutvoted) this.#minorityMs = nowMs
+    if (view().quorum() !== 'most') this.#minorityMs = nowMs
+    // The volume of a pending pod may have the writes of an earlier majority. It must be able to
+    // replace the terms of a minority, so these keep their rank, and written keys are remembered.
+    if (store.log !== null && members.isAnyPending() && this.#knowsMinorityTerm()) {
+      this.#minorityMs = nowMs
+      this.#noteTrouble()
+    }
     if (members.unknown().length > 0 || (store.log !== null && members.isAnyAbsent())) this.#absenceMs = nowMs
     // Old invalidation rules are kept while any member is absent or out of contact, because that
     // member may not have received them yet.
@@ -98,6 +104,11 @@ export class Stability {
     if (this.#parts.failover.isUnused || nowMs - this.#minorityMs < QUORUM_TERM_AFTER_MS) return
     for (const [term, slots] of this.#context.table.primariesByTerm())
       if (!term.hasQuorum) this.#parts.transfer.takeNewTerm(slots, { ...term, hasQuorum: true })
+  }
+
+  #knowsMinorityTerm(): boolean {
+    const { table } = this.#context
+    return [...table.byTerm(SlotSet.all().removeAll(table.unowned)).keys()].some(({ hasQuorum }) => !hasQuorum)
   }
 
   #noteTrouble(): void {
