@@ -14,6 +14,7 @@ import { join } from 'node:path'
 import { createHistogram } from 'node:perf_hooks'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
+import { Background } from '../src/lib/background.ts'
 import { SystemClock } from '../src/lib/clock.ts'
 import { SILENT } from '../src/lib/logger.ts'
 import { randomBelow, SeededRandom } from '../src/lib/random.ts'
@@ -41,12 +42,21 @@ const entries = Number(options.entries)
 const random = new SeededRandom(7)
 const clock = new SystemClock()
 
+let writes = 0
+
 function newStore(): Store {
   return createStore({ maxMemoryBytes: MEMORY_BYTES, evictionPolicy: 'allkeys-lru', tombstoneMs: 900_000 }, random)
 }
 
 function open(store: Store): Promise<Persistence> {
-  return Persistence.open(options.folder, OWNER, 'everysec', { checkCopies: () => {}, clock, logger: SILENT, store })
+  const background = new Background(clock, () => writes)
+  return Persistence.open(options.folder, OWNER, 'everysec', {
+    background,
+    checkCopies: () => {},
+    clock,
+    logger: SILENT,
+    store,
+  })
 }
 
 function usedBytes(): number {
@@ -66,6 +76,7 @@ async function write(
   let begun = elapsedMs()
   for (let i = 0; i < count; i++) {
     const ms = Date.now()
+    writes++
     store.apply(entry.setKey(Buffer.from(keyOf(i))).setVersion(ms, i & 0xffff, 'bench'), ms)
     if (i % TURN_ENTRIES > 0) continue
     await nextTurn()

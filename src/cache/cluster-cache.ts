@@ -67,6 +67,8 @@ export class ClusterCache {
   readonly #ownership: SlotOwnership
   readonly #operations: OperationRunner
   readonly #counters = new Counters()
+  /** Counts the requests in the batches that other members forward to this one. */
+  readonly #peerCounters = new Counters()
   readonly #replicaReads: ReplicaReads
   readonly #batchRunner: BatchRunner
   readonly #executor: Executor
@@ -104,7 +106,7 @@ export class ClusterCache {
     const locks = new SlotLocks(context, () => this.#router.retryQueued())
     this.#crossSlot = new CrossSlotTransactions(context, locks, reads)
     this.#batches = new BatchSender(context, this.#router, reads, this.#counters)
-    new BatchServer(context, this.#executor, batchRunner(new Counters()), this.#batches, reads, this.#counters)
+    new BatchServer(context, this.#executor, batchRunner(this.#peerCounters), this.#batches, reads, this.#counters)
     this.orderedScan = new OrderedScan(context, fanOut)
     this.cursorScan = new CursorScan(context, fanOut)
     this.commands = new ClusterCommands(context, fanOut)
@@ -348,6 +350,11 @@ export class ClusterCache {
 
   stats(): CacheStats {
     return { ...this.#counters }
+  }
+
+  /** The requests of this member's clients, and those in the batches of other members. */
+  get requestsTotal(): number {
+    return this.#counters.localTotal + this.#counters.forwardedTotal + this.#peerCounters.localTotal
   }
 
   #forward(operation: Operation, slot: number, done: Done<Outcome>): void {

@@ -18,6 +18,7 @@ import {
 } from '../cache/index.ts'
 import { AckMode } from '../cache/operation.ts'
 import type { Discovery, DiscoverySnapshot } from '../discovery/index.ts'
+import { Background } from '../lib/background.ts'
 import { type Clock, type Timer, untilNext } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Random } from '../lib/random.ts'
@@ -143,6 +144,7 @@ export interface NodeStats {
 
 export class Node {
   readonly cache: Cache
+  readonly background: Background
   /** The memory limit in the spec of this pod. `null` if it is unknown, or there is none. */
   podLimitBytes: number | null = null
   readonly #options: NodeOptions
@@ -189,6 +191,7 @@ export class Node {
     this.#parts = parts
     const { clock, random, logger } = parts
     this.#clock = clock
+    this.background = new Background(clock, () => this.#cache.requestsTotal)
     this.#hybrid = new HybridClock(clock)
     this.#evictionPolicy = options.evictionPolicy
     this.#membership = this.#makeMembership()
@@ -274,6 +277,7 @@ export class Node {
         clock,
         hybrid: this.#hybrid,
         logger,
+        background: this.background,
         store: this.#store,
         calls: this.#calls,
         relayedCalls: this.#relay,
@@ -314,6 +318,7 @@ export class Node {
     })
     this.#maintenance = new Maintenance({
       clock,
+      background: this.background,
       store: this.#store,
       nowMs: () => this.#hybrid.physicalMs(),
       mayDrop: (slot) => this.#replication.isPrimary(slot),

@@ -6,6 +6,7 @@
  * used only for slots that no member serves, for example after all members were stopped.
  */
 import { mkdir } from 'node:fs/promises'
+import type { Background } from '../lib/background.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { StoreLog } from '../model/store-log.ts'
@@ -21,6 +22,7 @@ export type { DiskLogStats as PersistenceStats } from './disk-log.ts'
 
 export interface PersistenceParts {
   readonly clock: Clock
+  readonly background: Background
   readonly logger: Logger
   readonly store: RecoveredStore & LoggedStore & { log: StoreLog | null }
   /** Throws a `MalformedError` if replication cannot read this record of `StoreLog.copies`. */
@@ -45,7 +47,7 @@ export class Persistence {
     path: string,
     owner: Owner,
     sync: SyncMode,
-    { checkCopies, clock, logger, store }: PersistenceParts,
+    { background, checkCopies, clock, logger, store }: PersistenceParts,
   ): Promise<Persistence> {
     await mkdir(path, { recursive: true })
     const disk = new FolderDisk(path)
@@ -62,7 +64,7 @@ export class Persistence {
       reportLosses(recovered, logger)
       const { records } = recovered
       logger.info({ records, ms: Math.round(clock.now() - startedMs), dataDir: path }, 'data loaded from disk')
-      const log = new DiskLog({ clock, disk, logger, owner, store, sync, recovered })
+      const log = new DiskLog({ background, clock, disk, logger, owner, store, sync, recovered })
       lock.onLost = () => log.abandon()
       store.log = log
       return new Persistence(log, lock)

@@ -1,13 +1,14 @@
 /**
  * Snapshot: writes all entries of the store to one file, while requests are served.
  *
- * Each turn of the event loop adds a small part to the snapshot, and a larger part if the turn has
- * changed many entries. So the pause is in proportion to the other work of the turn, and the
+ * Each step of background work adds a small part to the snapshot, and a larger part if many entries
+ * have changed since the last step. So the pause is in proportion to the writes, and the
  * snapshot is complete before the log that began with it is large. The file gets its final name
  * only when it is complete and synced, and the log is synced too. The log must be synced because
  * the snapshot may contain only part of a transaction's writes, and the log has the rest.
  */
 
+import type { Background } from '../lib/background.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { AtomicUnit } from '../model/atomic-unit.ts'
 import type { Entry } from '../model/entry.ts'
@@ -20,7 +21,7 @@ import { PART } from './file-names.ts'
 import { BATCH_BYTES, BATCH_HEADER_BYTES, BatchWriter, fileHeader, type Owner } from './records.ts'
 
 /**
- * The minimum number of bytes that are added to the snapshot in each turn of the event loop.
+ * The minimum number of bytes that are added to the snapshot in each step.
  * Higher: requests wait longer.
  */
 const STEP_BYTES = 16 * 1024
@@ -52,6 +53,7 @@ export interface LoggedStore {
 
 export interface SnapshotParts {
   readonly clock: Clock
+  readonly background: Background
   readonly disk: Disk
   readonly owner: Owner
   readonly store: LoggedStore
@@ -139,7 +141,7 @@ export class Snapshot {
     this.#isPaused = isCollected || this.#batch.bytes >= MAX_WAITING_BYTES
     if (this.#isPaused) return
     if (this.#log.held.has(this.#slot)) this.#parts.clock.after(HELD_RETRY_MS, this.#step)
-    else this.#parts.clock.soon(this.#step)
+    else this.#parts.background.run(this.#step)
   }
 
   /**
@@ -168,9 +170,11 @@ export class Snapshot {
     const written = (): void => {
       this.#isWriting = false
       batch.reset()
-      this.#logBytes = this.#log.bytes
       if (isLast) this.#finish()
-      else if (this.#isPaused) this.#step()
+      else if (this.#isPaused) {
+        this.#logBytes = this.#log.bytes
+        this.#step()
+      }
     }
     this.#file?.write(batch.finish(), this.#then(written))
   }

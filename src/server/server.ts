@@ -197,6 +197,7 @@ export class Server {
     const projection = (): MissProjection => node.store.projection(node.cache.nowMs)
     const top: Top = new Top({
       clock,
+      background: node.background,
       random,
       self: options.name,
       nowMs: () => node.cache.nowMs,
@@ -385,7 +386,7 @@ async function openPersistence(
 ): Promise<Persistence> {
   const runsAlone = discovery === 'none'
   const owner = { clusterId, name, unshardedDatabases: databaseBits(unshardedDatabases), runsAlone }
-  const parts = { checkCopies, clock, logger, store: node.store }
+  const parts = { background: node.background, checkCopies, clock, logger, store: node.store }
   const persistence = await Persistence.open(path, owner, persistSync, parts).catch((error: Error) => {
     throw 'syscall' in error ? unusable(path, error) : error
   })

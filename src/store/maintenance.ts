@@ -1,14 +1,14 @@
 /**
- * Maintenance: removes expired entries and old tombstones in the background.
+ * Maintenance: sweeps the store. A sweep removes expired and invalidated entries and old
+ * tombstones, compacts memory and builds the search indexes.
  *
- * It runs ten times a second in slices of a few milliseconds, so that requests do not wait for
- * long. If a slice is not enough, the next one follows after a pause of the same length. Half of
- * the processor time is left for requests until the backlog is gone. Removing an entry costs no
- * more than writing one, so expiry keeps up with any constant rate of writes.
+ * One short sweep runs ten times a second. If it leaves work, further sweeps follow within the
+ * budget for background work. A write that needs memory removes expired entries itself.
  */
 
+import type { Background } from '../lib/background.ts'
 import { type Clock, type Timer, untilNext } from '../lib/clock.ts'
-import { SWEEP_INTERVAL_MS, SWEEP_SLICE_MS } from './options.ts'
+import { SWEEP_INTERVAL_MS } from './options.ts'
 import type { DropReason, Store } from './store.ts'
 
 /** The number of entries that a sweep examines between two readings of the clock. */
@@ -16,6 +16,7 @@ const STEPS = 50
 
 export interface MaintenanceParts {
   readonly clock: Clock
+  readonly background: Background
   readonly store: Pick<Store, 'sweep'>
   /** Returns the current time in ms since 1970, with which expiry times are compared. */
   readonly nowMs: () => number
@@ -36,17 +37,16 @@ export class Maintenance {
 
   close(): void {
     this.#timer?.cancel()
+    this.#timer = null
   }
 
-  readonly #run = (): void => {
-    const { clock, store, nowMs, mayDrop } = this.#parts
-    const startedMs = clock.now()
-    let more = true
-    let spentMs = 0
-    while (more && spentMs < SWEEP_SLICE_MS) {
-      more = store.sweep(nowMs(), STEPS, mayDrop)
-      spentMs = clock.now() - startedMs
-    }
-    this.#timer = clock.after(more ? spentMs : untilNext(clock, SWEEP_INTERVAL_MS), this.#run)
+  readonly #run = (untilMs: number = Number.NEGATIVE_INFINITY): void => {
+    if (this.#timer === null) return
+    const { background, clock, store, nowMs, mayDrop } = this.#parts
+    let more: boolean
+    do more = store.sweep(nowMs(), STEPS, mayDrop)
+    while (more && clock.now() < untilMs)
+    if (more) background.run(this.#run)
+    else this.#timer = clock.after(untilNext(clock, SWEEP_INTERVAL_MS), this.#run)
   }
 }

@@ -130,11 +130,6 @@ export const GROWTH_BYTES_PER_STEP = 12
  * expired entries stay in the key counts and use memory for longer.
  */
 export const SWEEP_INTERVAL_MS = 100
-/**
- * The longest time that one sweep for expired entries runs, during which requests wait. Higher:
- * less overhead, longer waits.
- */
-export const SWEEP_SLICE_MS = 2
 
 // Settings for searches by prefix and suffix.
 

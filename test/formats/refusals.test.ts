@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Background } from '../../src/lib/background.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { FolderDisk } from '../../src/persistence/disk.ts'
@@ -44,7 +45,8 @@ for (const [what, name, bytes, sentence] of CASES) {
   test(`a directory with ${what} is refused and stays as it is`, async () => {
     using folder = mkdtempDisposableSync(join(tmpdir(), 'jackdaw-'))
     writeFileSync(join(folder.path, name), bytes)
-    const parts = { checkCopies, clock: new FakeClock(), logger: SILENT, store: storeOf() }
+    const clock = new FakeClock()
+    const parts = { background: new Background(clock), checkCopies, clock, logger: SILENT, store: storeOf() }
     const refusal = await Persistence.open(folder.path, OWNER, 'everysec', parts).then(() => 'opened', String)
     assert.match(refusal, sentence)
     assert.match(refusal, 'backup and restore')

@@ -1,5 +1,6 @@
 /** One process with a store and a log, on a disk in memory. */
 import * as assert from 'uvu/assert'
+import { Background } from '../../src/lib/background.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { Entry, ValueKind } from '../../src/model/entry.ts'
@@ -28,7 +29,16 @@ export class Process {
     this.disk = disk
     this.store = store
     this.recovered = recovered
-    this.log = new DiskLog({ clock, disk, logger: SILENT, owner: OWNER, store, sync, recovered })
+    this.log = new DiskLog({
+      background: new Background(clock),
+      clock,
+      disk,
+      logger: SILENT,
+      owner: OWNER,
+      store,
+      sync,
+      recovered,
+    })
     store.log = this.log
   }
 

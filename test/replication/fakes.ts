@@ -4,6 +4,7 @@
  */
 
 import * as assert from 'uvu/assert'
+import { Background } from '../../src/lib/background.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import type { Delta } from '../../src/model/delta.ts'
@@ -84,6 +85,7 @@ export function contextOf(
 ): Context {
   const context = {
     changes: new ChangeStream({ ...given, changesUntilMs: () => Number.NEGATIVE_INFINITY, acknowledge: () => {} }),
+    background: new Background(given.clock),
     hybrid: new HybridClock(given.clock),
     logger: SILENT,
     store: newStore(),

@@ -1,5 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Background } from '../../src/lib/background.ts'
 import type { Clock, Timer } from '../../src/lib/clock.ts'
 import { Maintenance } from '../../src/store/index.ts'
 
@@ -26,8 +27,8 @@ class WorkingClock implements Clock {
     return this.#nowMs
   }
 
-  soon(): void {
-    throw new Error('maintenance is no part of the present turn')
+  soon(fn: () => void): void {
+    this.after(0, fn)
   }
 
   after(ms: number, fn: () => void): Timer {
@@ -61,7 +62,10 @@ class WorkingClock implements Clock {
 }
 
 /** Runs for ten seconds with this number of expiring entries per second. */
-function run(expiringPerSecond: number): {
+function run(
+  expiringPerSecond: number,
+  hasRequests: boolean,
+): {
   readonly worstMs: number
   readonly share: number
   readonly worstBacklog: number
@@ -71,6 +75,7 @@ function run(expiringPerSecond: number): {
   const backlog = (): number => Math.floor((clock.now() / 1_000) * expiringPerSecond) - removed
   const maintenance = new Maintenance({
     clock,
+    background: new Background(clock, () => (hasRequests ? clock.now() : 0)),
     store: {
       sweep: (_nowMs, maxSteps) => {
         const steps = Math.min(maxSteps, backlog())
@@ -93,17 +98,18 @@ function run(expiringPerSecond: number): {
     worstBacklog = Math.max(worstBacklog, backlog())
   }
   maintenance.close()
+  if (!clock.idle) assert.is(clock.runNext(), 0)
   assert.ok(clock.idle, 'nothing is left to do after it was closed')
   return { worstMs, share: workedMs / clock.now(), worstBacklog }
 }
 
-test('it removes expired entries fast enough with half of the CPU, in slices of a few milliseconds', () => {
-  const few = run(5_000)
+test('it removes expired entries in short slices, with a quarter of the time while requests arrive', () => {
+  const few = run(5_000, true)
   assert.ok(few.share < 0.03, `${few.share} of the time`)
-  const many = run(80_000)
+  const many = run(80_000, false)
   assert.ok(many.worstBacklog < 80_000 / 4, `${many.worstBacklog} entries had expired and were there`)
-  const tooMany = run(1_000_000)
-  assert.ok(tooMany.share < 0.55, `${tooMany.share} of the time`)
+  const tooMany = run(1_000_000, true)
+  assert.ok(tooMany.share > 0.2 && tooMany.share < 0.3, `${tooMany.share} of the time`)
   for (const { worstMs } of [few, many, tooMany]) assert.ok(worstMs < 3, `a slice of ${worstMs} ms`)
 })
 

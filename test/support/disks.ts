@@ -30,6 +30,7 @@ export class Disks {
     const disk = new FakeDisk(clock, this.volumes.get(name)?.files)
     const { store } = node
     const log = new DiskLog({
+      background: node.background,
       clock,
       disk,
       logger: SILENT,

@@ -17,5 +17,3 @@ export const WINDOW_MS = 15_000
  * batch. Requests of clients wait meanwhile.
  */
 export const SURVEY_STEPS = 500
-/** The pause between two batches of the memory survey. Lower: the survey uses more of the CPU. */
-export const SURVEY_PAUSE_MS = 5

@@ -7,11 +7,13 @@
  * keys. Until the survey is complete, the results are extrapolated from this sample. Keys that
  * share a hash tag distort the estimate.
  */
-import type { Clock, Timer } from '../../lib/clock.ts'
+
+import type { Background } from '../../lib/background.ts'
+import type { Clock } from '../../lib/clock.ts'
 import { type Entry, NEVER } from '../../model/entry.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { nameOf, prefixesOf } from './key-names.ts'
-import { SENT_ROWS, SHOWN_ROWS, SURVEY_PAUSE_MS, SURVEY_STEPS } from './options.ts'
+import { SENT_ROWS, SHOWN_ROWS, SURVEY_STEPS } from './options.ts'
 import { type Row, sumRows, Tally } from './tally.ts'
 
 /**
@@ -34,6 +36,7 @@ const OUTDATED_MS = 5000
 
 export interface SurveyParts {
   readonly clock: Clock
+  readonly background: Background
   /** Returns the cluster time in ms since 1970, against which the expiry of entries is checked. */
   readonly nowMs: () => number
   readonly isPrimary: (slot: number) => boolean
@@ -62,7 +65,6 @@ export class Survey {
   #running: Pass | null = null
   #complete: SurveyFigures | null = null
   #dueMs = Number.NEGATIVE_INFINITY
-  #timer: Timer | null = null
 
   constructor(parts: SurveyParts) {
     this.#parts = parts
@@ -85,13 +87,14 @@ export class Survey {
   }
 
   close(): void {
-    this.#timer?.cancel()
+    this.#running = null
   }
 
   #continue(pass: Pass, beganMs: number): void {
-    const { clock } = this.#parts
+    if (pass !== this.#running) return
+    const { background, clock } = this.#parts
     if (pass.advance()) {
-      this.#timer = clock.after(SURVEY_PAUSE_MS, () => this.#continue(pass, beganMs))
+      background.run(() => this.#continue(pass, beganMs))
       return
     }
     this.#running = null

@@ -5,6 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Condition, ExpiryMode, Op } from '../../../src/cache/operation.ts'
+import { Background } from '../../../src/lib/background.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { DiskLog } from '../../../src/persistence/disk-log.ts'
@@ -162,7 +163,16 @@ test('a rename across slots that waits for the disk reports its own outcome', ()
   const { store } = cluster.member('a')
   const recovered = { copies: [], isIntact: true, featureLevel: 0, lastNumber: 0, kept: new Set([]) }
   const owner = { clusterId: 'c', name: 'a' }
-  store.log = new DiskLog({ clock, disk: new FakeDisk(clock), logger: SILENT, owner, store, sync: 'always', recovered })
+  store.log = new DiskLog({
+    background: new Background(clock),
+    clock,
+    disk: new FakeDisk(clock),
+    logger: SILENT,
+    owner,
+    store,
+    sync: 'always',
+    recovered,
+  })
   clock.advance(1000)
   ask(cache, setOf('one', 'v'))
   const renamed = ask(cache, operationOf(Op.Rename, 'one', 'two'))

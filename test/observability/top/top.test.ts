@@ -30,6 +30,7 @@ function started(withTop = 3) {
     const refusals = new RefusalLog(clock)
     const top = new Top({
       ...{ self, clock, calls, clusterInfo, store, samplers, clients, slowLog, refusals },
+      background: node.background,
       random: new SeededRandom(1),
       nowMs: () => node.cache.nowMs,
       resizeCommand: () => '',
