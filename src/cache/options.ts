@@ -212,7 +212,16 @@ export const BUFFERED_SLOTS = 4
  */
 export const HALF_CLOSE_MS = 200
 /**
- * The longest that a member delays its response to a scan while it builds its search index. The
- * member then responds that it is not ready, and the caller asks again.
+ * The longest that a member without a search index delays its response to a scan. The member then
+ * responds that it is not ready, and the caller asks again. Must be below `forwardTimeoutMs`.
  */
-export const INDEX_WAIT_MS = 200
+export const PART_WAIT_MS = 50
+/**
+ * Limits for the keys that a scan without a search index selects in one pass, and for the number of
+ * such selections. Higher: fewer passes, but more memory and longer pauses.
+ */
+export const SELECTED_KEYS = 16_384
+export const SELECTED_BYTES = 1024 * 1024
+export const MAX_SELECTIONS = 4
+/** An unused selection is dropped after this time. Lower: slow clients cause more passes. */
+export const SELECTION_IDLE_MS = 2000

@@ -491,13 +491,15 @@ export interface ScanRequest {
   readonly values: boolean;
   /** Asks for a short part, so that the first page arrives sooner. */
   readonly isSmall: boolean;
+  /** A random number that is the same for all pages of a scan. */
+  readonly scanId: number;
 }
 
 export interface ScanResponse {
   readonly failure?:
     | Failure
     | undefined;
-  /** False while the receiver builds its index. The caller then asks again. */
+  /** False if the receiver has no index and needs more time. The caller then asks again. */
   readonly hasPart: boolean;
   /** The last key that the receiver has examined. Absent if it has reached the end. */
   readonly scannedTo?:
@@ -3033,6 +3035,7 @@ function createBaseScanRequest(): ScanRequest {
     after: undefined,
     values: false,
     isSmall: false,
+    scanId: 0,
   };
 }
 
@@ -3055,6 +3058,9 @@ export const ScanRequest: MessageFns<ScanRequest> = {
     }
     if (message.isSmall !== false) {
       writer.uint32(48).bool(message.isSmall);
+    }
+    if (message.scanId !== 0) {
+      writer.uint32(56).uint32(message.scanId);
     }
     return writer;
   },
@@ -3118,6 +3124,14 @@ export const ScanRequest: MessageFns<ScanRequest> = {
             }
 
             message.isSmall = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.scanId = reader.uint32();
             continue;
           }
         }

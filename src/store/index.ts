@@ -13,6 +13,7 @@ export type {
   EntryInfo,
   EvictionPolicy,
   RandomKeyOutcome,
+  SearchPass,
   SearchQuery,
   SlotDigest,
   Store,

@@ -135,8 +135,8 @@ export const SWEEP_INTERVAL_MS = 100
 
 /**
  * A search index is dropped after this time without a use. Higher: after a search, inserts pay for
- * updating the index for longer. Lower: infrequent searches more often wait for the index to be
- * rebuilt.
+ * updating the index for longer. Lower: infrequent searches more often have to read all
+ * keys.
  */
 export const UNUSED_INDEX_MS = 3_600_000
 /** A search index is built in steps of this many entries. One step takes about 1 ms. */

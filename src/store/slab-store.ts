@@ -77,6 +77,7 @@ import {
   MAKE_ROOM_BYTES,
   type RandomKeyOutcome,
   type Rules,
+  type SearchPass,
   type SearchQuery,
   type SlotDigest,
   type Store,
@@ -524,11 +525,23 @@ export class SlabStore implements Store {
     return true
   }
 
-  prepareSearch({ suffix }: SearchQuery, nowMs: number, maxSteps: number): boolean {
+  prepareSearch(query: SearchQuery, nowMs: number, maxSteps: number): boolean {
     const { search } = this.#indexes
-    search.use(suffix.length === 0 ? PREFIX_INDEX : PREFIX_INDEX | SUFFIX_INDEX, nowMs)
-    if (search.forward === null) search.build(maxSteps)
-    return search.forward !== null
+    search.use(query.suffix.length === 0 ? PREFIX_INDEX : PREFIX_INDEX | SUFFIX_INDEX, nowMs)
+    if (!this.#search.isIndexed(query)) search.build(maxSteps)
+    return this.#search.isIndexed(query)
+  }
+
+  beginPass(query: SearchQuery, isWanted: (slot: number) => boolean): SearchPass {
+    if (!this.#search.isIndexed(query)) return this.#search.withoutIndex(query, isWanted)
+    let { after } = query
+    return (nowMs, maxSteps, visit) => {
+      after = this.search({ ...query, after }, nowMs, maxSteps, (entry, slot) => {
+        if (isWanted(slot)) visit(entry)
+        return true
+      })
+      return after === null
+    }
   }
 
   get usedIndexes(): number {

@@ -149,6 +149,13 @@ export interface SearchQuery {
 }
 
 /**
+ * Examines about `maxSteps` more entries, and visits the matching ones. Returns whether the pass is
+ * complete. The store may change between two calls, but not in `visit`. Keys that exist during the
+ * whole pass are visited exactly once.
+ */
+export type SearchPass = (nowMs: number, maxSteps: number, visit: (entry: Entry) => void) => boolean
+
+/**
  * A checksum over the key, version and tombstone flag of all entries of a slot. Two copies of a
  * slot with the same entries have equal digests.
  */
@@ -370,11 +377,16 @@ export interface Store {
 
   /**
    * Prepares the search indexes that this query needs, and returns whether `search` can answer at
-   * once. Marks these indexes as in use. If the prefix index is incomplete, inserts about
-   * `maxSteps` more entries into it. `sweep` also continues to build that index. Only `sweep`
-   * builds the suffix index, which `search` can do without.
+   * once. Marks these indexes as in use. While they are incomplete, inserts about `maxSteps` more
+   * entries into them. `sweep` builds the rest.
    */
   prepareSearch(query: SearchQuery, nowMs: number, maxSteps: number): boolean
+
+  /**
+   * Begins a pass over the live entries that match the query in the wanted slots, in any order. It
+   * never waits for an index: without one, it examines all entries of these slots.
+   */
+  beginPass(query: SearchQuery, isWanted: (slot: number) => boolean): SearchPass
 
   /** A bit mask of the search indexes that this member has used recently. */
   readonly usedIndexes: number

@@ -66,6 +66,8 @@ const checkedDatabase = (database: number): number => atMost(database, DATABASES
 export interface PartQuery extends ScanQuery {
   /** If true, the part ends before the entry that would take it over `MAX_FIRST_PART_BYTES`. */
   readonly isSmall: boolean
+  /** A random number that is the same for all pages of a scan. */
+  readonly scanId: number
 }
 
 const scanPart: Codec<{ readonly scannedTo: Buffer | null; readonly entries: readonly Entry[] } | null> = {
@@ -91,7 +93,7 @@ export const SCAN = fanOut(
     suffix: Buffer.from(suffix),
     after: after === null ? undefined : Buffer.from(after),
   }),
-  ({ prefix, suffix, after = null, values, isSmall }) => ({ prefix, suffix, after, values, isSmall }),
+  ({ prefix, suffix, after = null, values, isSmall, scanId }) => ({ prefix, suffix, after, values, isSmall, scanId }),
   scanPart,
 )
 

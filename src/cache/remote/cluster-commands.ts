@@ -12,7 +12,6 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import { DATABASES } from '../../model/stored-key.ts'
 import { hashTags, MAX_TAGS, type TagRule } from '../../model/tags.ts'
 import { compareStamps, laterStamp, MAX_COUNTER, type Stamp } from '../../model/version.ts'
-import { INDEX_STEPS } from '../../store/index.ts'
 import type { Cluster, DatabaseSize, FlushResult, Subscriber } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { DiskWait } from '../execute/disk-wait.ts'
@@ -418,24 +417,22 @@ export class ClusterCommands implements Cluster {
     for (const database of databases) this.#context.ownership.invalidate({ scope: 'database', database, ms, counter })
   }
 
-  #countHere(query: CountQuery, done: (keys: number) => void, after: Buffer | null = null, counted: number = 0): void {
+  #countHere(query: CountQuery, done: (keys: number) => void): void {
     const { ownership, clock, hybrid, store } = this.#context
     const { prefix, hashes } = query
     const found = new Float64Array(MAX_TAGS)
     const hasTag = (entry: Entry): boolean =>
       found.subarray(0, hashTags(entry, found)).some((hash) => hashes.includes(hash))
-    let keys = counted
-    const range = { prefix, suffix: NO_BYTES, after }
-    if (!store.prepareSearch(range, hybrid.physicalMs(), INDEX_STEPS)) {
-      clock.soon(() => this.#countHere(query, done, after, counted))
-      return
+    const pass = store.beginPass({ prefix, suffix: NO_BYTES, after: null }, (slot) => ownership.isPrimary(slot))
+    let keys = 0
+    const count = (entry: Entry): void => {
+      if (hashes.length === 0 || hasTag(entry)) keys++
     }
-    const next = store.search(range, hybrid.physicalMs(), COUNT_STEPS, (entry, slot) => {
-      if (ownership.isPrimary(slot) && (hashes.length === 0 || hasTag(entry))) keys++
-      return true
-    })
-    if (next === null) done(keys)
-    else clock.soon(() => this.#countHere(query, done, next, keys))
+    const step = (): void => {
+      if (pass(hybrid.physicalMs(), COUNT_STEPS, count)) done(keys)
+      else clock.soon(step)
+    }
+    step()
   }
 
   sizesHere(): Sizes {

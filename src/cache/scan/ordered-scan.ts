@@ -5,16 +5,19 @@
  * of. The page ends at the lowest key at which one of these parts ends, so that no key is missing.
  * The keys of all members are distributed alike, so hardly any are read twice. The last key is the
  * only state between two pages. Keys are therefore returned exactly once, even if slots move.
+ *
+ * A member finds its keys in its search index. Until that is built, it uses `selections.ts`.
  */
 
 import { compareBytes, NO_BYTES } from '../../lib/bytes.ts'
 import type { Entry } from '../../model/entry.ts'
-import { INDEX_STEPS } from '../../store/index.ts'
+import { INDEX_STEPS, type Store } from '../../store/index.ts'
 import type { Scan, ScanQuery } from '../cache.ts'
 import type { Context } from '../context.ts'
-import { INDEX_WAIT_MS, MAX_FIRST_PART_BYTES, MAX_PART_BYTES, MAX_PART_ENTRIES, SEARCH_STEPS } from '../options.ts'
+import { MAX_FIRST_PART_BYTES, MAX_PART_BYTES, MAX_PART_ENTRIES, PART_WAIT_MS, SEARCH_STEPS } from '../options.ts'
 import { type PartQuery, SCAN } from '../remote/call-table.ts'
 import type { FanOut, Question } from '../remote/fan-out.ts'
+import { Selections } from './selections.ts'
 
 /**
  * One member's part of a page: its next entries, and the last key that it examined. `scannedTo` is
@@ -28,15 +31,17 @@ interface PartialPage {
 export class OrderedScan {
   readonly #context: Context
   readonly #fanOut: FanOut
+  readonly #selections: Selections
   /**
-   * Asks each member for its part of a page. A member responds `null` while it builds its index.
+   * Asks each member for its part of a page. A member responds `null` if it needs more time.
    */
   readonly #question: Question<PartQuery, PartialPage | null>
 
   constructor(context: Context, fanOut: FanOut) {
     this.#context = context
     this.#fanOut = fanOut
-    this.#question = fanOut.serve(SCAN, (query, done) => this.#respond(query, context.clock.now(), done))
+    this.#selections = new Selections(context)
+    this.#question = fanOut.serve(SCAN, (query, done) => this.#respond(query, done))
   }
 
   scan({ prefix, suffix, after, values }: ScanQuery): Scan {
@@ -46,6 +51,7 @@ export class OrderedScan {
       after: after === null ? null : Buffer.from(after),
       values,
       isSmall: values,
+      scanId: Math.floor(this.#context.random.next() * 2 ** 32),
     }
     let isClosed = false
     const next: Scan['next'] = (done) => {
@@ -77,21 +83,28 @@ export class OrderedScan {
    * Builds this member's part of a page. The work is deferred to a later event-loop turn, because a
    * scan that finds few keys can take long.
    */
-  #respond(query: PartQuery, askedMs: number, done: (page: PartialPage | null) => void): void {
+  #respond(query: PartQuery, done: (page: PartialPage | null) => void): void {
     const { clock, hybrid, store } = this.#context
-    clock.soon(() => {
-      if (store.prepareSearch(query, hybrid.physicalMs(), INDEX_STEPS)) done(this.#page(query))
-      else if (clock.now() - askedMs < INDEX_WAIT_MS) this.#respond(query, askedMs, done)
+    const untilMs = clock.now() + PART_WAIT_MS
+    const select = (): void => {
+      const selection = this.#selections.of(query)
+      if (selection === null) clock.after(PART_WAIT_MS, () => done(null))
+      else if (selection.advance(hybrid.physicalMs())) done(this.#page(selection, query))
+      else if (clock.now() < untilMs) clock.soon(select)
       else done(null)
+    }
+    clock.soon(() => {
+      if (store.prepareSearch(query, hybrid.physicalMs(), INDEX_STEPS)) done(this.#page(store, query))
+      else select()
     })
   }
 
   /** Returns this member's part of a page: the next matching entries in its primary slots. */
-  #page({ prefix, suffix, after, values, isSmall }: PartQuery): PartialPage {
+  #page(source: Pick<Store, 'search'>, { prefix, suffix, after, values, isSmall }: PartQuery): PartialPage {
     const entries: Entry[] = []
     const maxBytes = isSmall ? MAX_FIRST_PART_BYTES : Number.POSITIVE_INFINITY
     let bytes = 0
-    const scannedTo = this.#context.store.search(
+    const scannedTo = source.search(
       { prefix, suffix, after },
       this.#context.hybrid.physicalMs(),
       SEARCH_STEPS,

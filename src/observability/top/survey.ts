@@ -2,7 +2,7 @@
  * Survey: a background scan of this member's primary slots, which finds the memory use per key
  * prefix and the largest keys.
  *
- * A survey starts only when its results are requested, and runs in small batches with pauses. Keys
+ * A survey starts only when its results are requested, and runs as steps of background work. Keys
  * are assigned to slots by hash, so the slots that were already scanned are a random sample of all
  * keys. Until the survey is complete, the results are extrapolated from this sample. Keys that
  * share a hash tag distort the estimate.

@@ -8,13 +8,16 @@
  * built, only a scan is possible. For one page of results, the number of keys read is at most ten
  * times the square root of the number of all keys: about 30,000 of ten million, at about 50 ns
  * each. The only state between two calls is the last key.
+ *
+ * Without an index, a pass over the hash tables finds the same entries, but not in order.
  */
 import assert from 'node:assert/strict'
 import { compareBytes, startsWith } from '../../lib/bytes.ts'
 import { Entry } from '../../model/entry.ts'
-import type { SearchQuery } from '../store.ts'
+import type { SearchPass, SearchQuery } from '../store.ts'
 import type { Indexes } from './indexes.ts'
 import type { SortedIndex } from './sorted-index.ts'
+import { TableCursor } from './table-cursor.ts'
 
 /**
  * A search by suffix uses the index of reversed keys only if at most this many keys have the
@@ -41,6 +44,29 @@ export class KeySearch {
 
   constructor(indexes: Indexes) {
     this.#indexes = indexes
+  }
+
+  /** Whether the complete indexes make a search faster than a pass over all entries. */
+  isIndexed({ prefix, suffix }: SearchQuery): boolean {
+    const { forward, backward } = this.#indexes.search
+    return forward !== null && (suffix.length === 0 || backward !== null || forward.estimate(prefix) <= MAX_SELECTED)
+  }
+
+  withoutIndex({ prefix, suffix, after }: SearchQuery, isWanted: (slot: number) => boolean): SearchPass {
+    const { records, tables } = this.#indexes
+    const cursor = new TableCursor(tables)
+    return (nowMs, maxSteps, visit) => {
+      const addresses = new Uint32Array(cursor.next(maxSteps, isWanted))
+      records.prefetch(addresses, 0, addresses.length)
+      for (const address of addresses) {
+        if (!records.keyEndsWith(address, suffix) || !records.keyBeginsWith(address, prefix)) continue
+        if (after !== null && records.compareKey(address, after, 0, after.length) <= 0) continue
+        if (!this.#indexes.isVisible(address, nowMs)) continue
+        records.readInto(address, this.#shown)
+        visit(this.#shown)
+      }
+      return cursor.isAtEnd
+    }
   }
 
   /** Implements `Store.search`. Examines at least one entry, so that every call makes progress. */

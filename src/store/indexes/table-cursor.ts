@@ -26,9 +26,9 @@ export class TableCursor {
 
   /**
    * Returns the addresses of the next `count` entries, plus any further ones with the same hash as
-   * the last.
+   * the last. Skips the slots that are not wanted.
    */
-  next(count: number): number[] {
+  next(count: number, isWanted: (slot: number) => boolean = () => true): number[] {
     const addresses: number[] = []
     let isFull = false
     const gather = (hash: number, address: number): boolean => {
@@ -37,7 +37,7 @@ export class TableCursor {
       return !isFull && addresses.push(address) > 0
     }
     for (; this.#slot < SLOT_COUNT; this.#slot++) {
-      this.#tables.visit(this.#slot, this.#hash, gather)
+      if (isWanted(this.#slot)) this.#tables.visit(this.#slot, this.#hash, gather)
       if (isFull) break
       this.#hash = 0
     }

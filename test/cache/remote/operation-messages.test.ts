@@ -164,6 +164,7 @@ const scans: fc.Arbitrary<PartQuery> = fc.record(
     after: fc.option(bytes),
     values: fc.boolean(),
     isSmall: fc.boolean(),
+    scanId: fc.nat(),
   },
   plain,
 )

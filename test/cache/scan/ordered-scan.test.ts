@@ -5,6 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Scan, ScanQuery } from '../../../src/cache/cache.ts'
+import { MAX_SELECTIONS, SELECTED_BYTES } from '../../../src/cache/options.ts'
 import { SCAN } from '../../../src/cache/remote/call-table.ts'
 import { FanOut } from '../../../src/cache/remote/fan-out.ts'
 import { OrderedScan } from '../../../src/cache/scan/ordered-scan.ts'
@@ -40,6 +41,20 @@ class ScanCluster {
       this.scans.set(member.name, new OrderedScan(context, new FanOut(context)))
     }
     this.settle()
+  }
+
+  /** No member ever gets an index. Returns the number of passes that they have begun. */
+  withoutIndexes(): { passes: number } {
+    const counted = { passes: 0 }
+    for (const { store } of this.members) {
+      const begin = store.beginPass.bind(store)
+      store.prepareSearch = () => false
+      store.beginPass = (...args) => {
+        counted.passes++
+        return begin(...args)
+      }
+    }
+    return counted
   }
 
   settle(): void {
@@ -238,6 +253,8 @@ for (let seed = 1; seed <= 8; seed++) {
     const cluster = new ScanCluster()
     const keys = names(12_000)
     for (const key of keys) cluster.put(key)
+    if (seed % 2 === 0) cluster.withoutIndexes()
+    else for (const { store } of cluster.members) store.prepareSearch(ALL, 0, Number.POSITIVE_INFINITY)
     let moves = 0
     const move = (): void => {
       moves++
@@ -279,18 +296,48 @@ test('a scan with few matches searches in time slices', () => {
   assert.is(searches, 20_000)
 })
 
-test('a scan outlasts its time limit while a member builds its index', () => {
+test('without an index, scans outlast their time limit, and only a few passes run at a time', () => {
   const cluster = new ScanCluster()
   cluster.put('key')
-  const { store } = cluster.member('b')
-  const prepare = store.prepareSearch.bind(store)
-  const readyMs = cluster.clock.now() + 3 * TIMEOUT_MS
-  store.prepareSearch = (...args) => cluster.clock.now() >= readyMs && prepare(...args)
-  // Each step of the index takes time.
-  cluster.clock.soon = (fn) => void cluster.clock.after(1, fn)
-  const page = cluster.next(cluster.scan(), 4 * TIMEOUT_MS)
-  assert.is(typeof page === 'string' ? page : page.entries.length, 1)
-  assert.ok(cluster.clock.now() >= readyMs)
+  cluster.withoutIndexes()
+  let [running, most] = [0, 0]
+  cluster.member('b').store.beginPass = () => {
+    most = Math.max(most, ++running)
+    let steps = 0
+    return () => ++steps === TIMEOUT_MS / 10 && --running >= 0
+  }
+  cluster.clock.soon = (fn) => void cluster.clock.after(20, fn)
+  const errors: unknown[] = []
+  for (let i = 0; i <= MAX_SELECTIONS; i++) cluster.scan().next((error) => void errors.push(error))
+  cluster.clock.runUntilTrue(() => errors.length > MAX_SELECTIONS, 10 * TIMEOUT_MS, 'all pages')
+  assert.equal([...new Set(errors)], [null])
+  assert.is(most, MAX_SELECTIONS)
+})
+
+test('without an index, one pass serves many pages, and the next pass continues after it', () => {
+  const cluster = new ScanCluster()
+  cluster.owners.fill('a')
+  cluster.settle()
+  const counted = cluster.withoutIndexes()
+  const keys = names(2500).map((name) => name.padStart(SELECTED_BYTES / 1024, 'x'))
+  for (const key of keys) cluster.member('a').put(key, `value of ${key}`)
+  assert.ok(cluster.scanAll().join() === keys.join())
+  assert.is(counted.passes, 3)
+})
+
+test('without an index, a scan has the keys written before it, and not those invalidated since', () => {
+  const cluster = new ScanCluster()
+  cluster.withoutIndexes()
+  const keys = names(2000)
+  for (const key of keys) cluster.put(key)
+  assert.equal(cluster.scanAll(), keys)
+  for (const key of ['y1', 'y2', 'z1']) cluster.put(key)
+  assert.equal(cluster.scanAll({ prefix: Buffer.from('y'), suffix: Buffer.from('1') }), ['y1'])
+  const rule = { scope: 'prefix', prefix: Buffer.from('y'), ms: cluster.clock.wallMs() + 1000, counter: 0 } as const
+  const invalidate = (): void => {
+    for (const { store } of cluster.members) store.invalidate(rule, rule.ms)
+  }
+  assert.equal(cluster.scanAll({}, invalidate), [...keys, 'z1'])
 })
 
 test('a slot that moves from a member ahead to one that has finished is read there', () => {
