@@ -10,7 +10,7 @@ const PREFIX = 'jackdaw-bench-'
  */
 export function joinGroup(controller: 'cpu' | 'memory', pid: number, settings: Record<string, number>): string | null {
   const root = `/sys/fs/cgroup/${controller}`
-  const group = `${root}/${PREFIX}${process.pid}`
+  const group = `${root}/${PREFIX}${pid}`
   try {
     removeStaleGroups(root)
     mkdirSync(group)

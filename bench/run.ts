@@ -7,9 +7,9 @@
  * `--only` selects parts: a comma-separated list of
  * resp, http, memory, store, persistence, wait, placement, members, large, misses, full, hostile,
  * latency, cluster, failover, stop, patience, unsharded, collections, sizes, invalidation, near,
- * console, scale, aside, commands, deployments, kubernetes and scenarios.
- * `--report FILE` is the input of the last two.
- * `--traces FOLDER` has further traces for `misses` and `full`.
+ * console, scale, aside, commands, paced, millions, away, zones, quota, hour, kubernetes and
+ * scenarios. `--report FILE` is the input of the last two. `--store-mib N` sets the size of each
+ * store in `millions` (1400). `--traces FOLDER` has further traces for `misses` and `full`.
  * `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr.
  * A section of a page is written only by a run that has measured all of it.
  */
@@ -22,7 +22,6 @@ import { measureCacheAside } from './cache-aside.ts'
 import { measureCluster, measureFailovers, measurePatience, measureStops } from './cluster/index.ts'
 import { measureLatency } from './cluster/latency.ts'
 import { measureUnsharded } from './cluster/unsharded.ts'
-import { measureDeployments } from './deployments.ts'
 import { measureHostile } from './hostile.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
 import { measureHttpCommands } from './http-commands.ts'
@@ -44,6 +43,10 @@ import { measureFullMembers } from './misses/full-members.ts'
 import { measureMisses } from './misses/index.ts'
 import { measurePersistence } from './persistence.ts'
 import { measurePlacement } from './placement.ts'
+import { measureHour } from './production/hour.ts'
+import { measurePaced } from './production/paced.ts'
+import { measureAway, measureMillions, measureQuota } from './production/restarts.ts'
+import { measureZones } from './production/zones.ts'
 import { measurePrograms } from './programs.ts'
 import { type Section, sectionText, withReport, wrapped } from './report.ts'
 import { measureResp } from './resp.ts'
@@ -91,9 +94,21 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
     return has('valkey-server') ? measureCacheAside(plan) : null
   },
 
-  async deployments(plan) {
-    return has('valkey-server') && has('memcached') ? measureDeployments(plan) : null
+  async paced(plan) {
+    return has('valkey-server') ? measurePaced(plan) : null
   },
+
+  async millions(plan) {
+    return has('valkey-server') ? measureMillions(plan, Number(options['store-mib'])) : null
+  },
+
+  away: measureAway,
+
+  zones: measureZones,
+
+  quota: measureQuota,
+
+  hour: measureHour,
 
   async kubernetes() {
     return options.report === undefined ? null : loadSection(options.report)
@@ -187,7 +202,12 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   bench: { page: MAIN_PAGE, names: ['resp', 'http'] },
   'bench commands': { page: 'docs/reference/http-commands.md', names: ['commands'] },
   'bench aside': { page: MAIN_PAGE, names: ['aside'] },
-  'bench deployments': { page: MAIN_PAGE, names: ['deployments'] },
+  'bench paced': { page: MAIN_PAGE, names: ['paced'] },
+  'bench millions': { page: 'docs/concepts/scaling.md', names: ['millions'] },
+  'bench away': { page: FAILURES_PAGE, names: ['away'] },
+  'bench zones': { page: 'docs/operating/sizing.md', names: ['zones'] },
+  'bench quota': { page: 'docs/operating/sizing.md', names: ['quota'] },
+  'bench hour': { page: 'docs/operating/sizing.md', names: ['hour'] },
   'bench kubernetes': { page: MAIN_PAGE, names: ['kubernetes'] },
   'bench scenarios': { page: 'docs/internals/kubernetes-tests.md', names: ['scenarios'] },
   'bench memory': { page: MAIN_PAGE, names: ['memory'] },
@@ -219,6 +239,7 @@ const { values: options } = parseArgs({
     rounds: { type: 'string' },
     only: { type: 'string' },
     report: { type: 'string' },
+    'store-mib': { type: 'string', default: '1400' },
     traces: { type: 'string' },
     quick: { type: 'boolean', default: false },
   },
@@ -282,7 +303,7 @@ function circumstances(part: string, names: readonly string[], page: string): st
   const isSame = introduction.replaceAll('\n', ' ').includes(machine)
   const when = `\`npm run bench -- ${flags.join(' ')}\`, commit ${commit}, ${date}${isSame ? same : `: ${machine}`}`
   if (isFromReport) return wrapped(`${when}.`)
-  if (['bench misses', 'bench memory', 'bench deployments'].includes(part))
+  if (['bench misses', 'bench memory'].includes(part))
     return wrapped(`${when}; ${describePrograms(['valkey-server', 'memcached'])}.`)
   if (part !== 'bench') return wrapped(`${when}. Load average at the start: ${startLoad}.`)
   return wrapped(

@@ -29,7 +29,8 @@ export interface Subject {
 }
 
 const START_MS = 30_000
-const ASK_AGAIN_MS = 20
+/** More frequent probes would slow the start of a server with a CPU limit. */
+const ASK_AGAIN_MS = 200
 /** The unit of times in /proc is 10 ms on every architecture. */
 const TICK_MICROS = 10_000
 const KIB = 1024
@@ -39,9 +40,11 @@ const SETTLE_LIMIT_MS = 60_000
 export class ServerProcess {
   readonly port: number
   readonly httpPort: number | undefined
+  readonly #plan: ServerPlan
   readonly #child: Child
 
   private constructor(plan: ServerPlan) {
+    this.#plan = plan
     this.port = plan.port
     this.httpPort = plan.httpPort
     // taskset is replaced by the program that it starts, so the process is the server itself.
@@ -50,17 +53,27 @@ export class ServerProcess {
 
   static async start(plan: ServerPlan): Promise<ServerProcess> {
     const server = new ServerProcess(plan)
-    const deadline = performance.now() + START_MS
+    await server.untilReady(START_MS)
+    return server
+  }
+
+  /** Starts a new process with the same arguments. This one must have ended. */
+  successor(): ServerProcess {
+    return new ServerProcess(this.#plan)
+  }
+
+  async untilReady(limitMs: number): Promise<void> {
+    const plan = this.#plan
+    const beganMs = performance.now()
     while (!((await listens(plan.port)) && (plan.ready === undefined || (await plan.ready())))) {
-      if (performance.now() > deadline || !server.#child.running) {
-        const problem = server.#child.running ? `does not respond on port ${plan.port}` : 'ended'
-        const { lastWords } = server.#child
-        await server.end()
+      if (performance.now() > beganMs + limitMs || !this.#child.running) {
+        const problem = this.#child.running ? `does not respond on port ${plan.port}` : 'ended'
+        const { lastWords } = this.#child
+        await this.end()
         throw new Error(`${plan.name} ${problem}${lastWords === '' ? '' : `: ${lastWords}`}`)
       }
       await pause(ASK_AGAIN_MS)
     }
-    return server
   }
 
   /** CPU time of all threads since the start, in microseconds, with a resolution of 10 ms. */
@@ -110,6 +123,11 @@ export class ServerProcess {
       since = performance.now()
     }
     return this.residentBytes()
+  }
+
+  async stop(signal: NodeJS.Signals): Promise<void> {
+    process.kill(this.pid, signal)
+    await this.#child.ended()
   }
 
   async end(): Promise<void> {

@@ -18,7 +18,7 @@ const GO_BUILD_MS = 300_000
 /** Higher than any benchmark needs, so that no entries are evicted. */
 const MAX_MEMORY_MIB = 4096
 
-type Flags = Readonly<Record<string, string | number>>
+export type Flags = Readonly<Record<string, string | number>>
 type MemberPorts = [http: number, resp: number, admin: number]
 
 /**
@@ -42,7 +42,7 @@ export function jackdaw(
   }
 }
 
-interface MemberPlan {
+export interface MemberPlan {
   /** For `taskset`. By default, all members share one core. */
   readonly cores?: string
   /** Each member has a data directory. */
@@ -52,13 +52,17 @@ interface MemberPlan {
   readonly nodeFlags?: readonly string[]
   /** The program. Default: the source. */
   readonly main?: string
+  /** Gets the ports that the members use among themselves, before they start. */
+  readonly onPorts?: (ports: readonly number[]) => void
 }
 
 /** The members of a cluster. Their `port` is that of RESP. */
 export async function jackdawMembers(count: number, flags: Flags, plan: MemberPlan = {}): Promise<ServerProcess[]> {
   const { isPersistent = false, first = {} } = plan
-  const ports = await freePorts(4 * count)
+  const ports = await freePorts(5 * count)
   const gossip = ports.splice(0, count)
+  const peer = ports.splice(0, count)
+  plan.onPorts?.([...gossip, ...peer])
   const seeds = gossip.map((port, i) => `jackdaw-${i}=${HOST}:${port}`).join(',')
   return Promise.all(
     gossip.map((port, i) => {
@@ -66,6 +70,7 @@ export async function jackdawMembers(count: number, flags: Flags, plan: MemberPl
         name: `jackdaw-${i}`,
         seeds,
         'gossip-port': port,
+        'peer-port': peer[i] as number,
         'max-memory-bytes': `${MAX_MEMORY_MIB}MiB`,
         ...(isPersistent ? { 'data-dir': temporaryFolder('data') } : {}),
         ...flags,

@@ -22,8 +22,6 @@ export interface PipelinePlan {
   readonly keys: readonly string[]
   readonly value: string
   readonly requests: number
-  /** Uses the meta commands of memcached instead of RESP. */
-  readonly isMemcached?: boolean
 }
 
 const SILENCE_MS = 30_000
@@ -31,7 +29,7 @@ const SILENCE_MS = 30_000
 /** Returns the requests per second. Rejects if a response is wrong or missing. */
 export async function runPipelines(plan: PipelinePlan): Promise<number> {
   const { address, port = RESP_PORT, connections, depth, command, keys, value, requests } = plan
-  const { request, reply } = (plan.isMemcached ? metaCommand : respCommand)(command, value)
+  const { request, reply } = respCommand(command, value)
   const batches: Buffer[] = []
   for (let at = 0; at + depth <= keys.length; at += depth)
     batches.push(Buffer.concat(keys.slice(at, at + depth).map(request)))
@@ -64,12 +62,6 @@ function respCommand(command: Command, value: string): Encoding {
   return command === 'SET'
     ? { request: (key) => encodeCommand([command, key, value]), reply: '+OK\r\n' }
     : { request: (key) => encodeCommand([command, key]), reply: `$${value.length}\r\n${value}\r\n` }
-}
-
-function metaCommand(command: Command, value: string): Encoding {
-  return command === 'SET'
-    ? { request: (key) => Buffer.from(`ms ${key} ${value.length}\r\n${value}\r\n`), reply: 'HD\r\n' }
-    : { request: (key) => Buffer.from(`mg ${key} v\r\n`), reply: `VA ${value.length}\r\n${value}\r\n` }
 }
 
 /** Sends pipelines until `next` returns undefined. */
