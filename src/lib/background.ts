@@ -1,6 +1,6 @@
 /**
- * Background: the one time budget for the work of a member that no request waits for, such as
- * sweeps, search indexes and snapshots.
+ * Background: the one time budget for the work of a member that nobody waits for, such as
+ * sweeps, search indexes and snapshots on disk.
  *
  * The work comes in short steps, which run in the order of their arrival. A member without requests
  * runs them in every turn of the event loop. While requests arrive, a token bucket limits all steps

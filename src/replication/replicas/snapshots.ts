@@ -6,9 +6,11 @@
  * eviction never overtakes the entry that it removes. After the last part, the replica's copy
  * equals the primary's.
  *
- * Each part is one step of the background work, and at most `SNAPSHOT_WINDOW_PARTS` are
+ * At most one part is sent per turn of the event loop, and at most `SNAPSHOT_WINDOW_PARTS` are
  * unacknowledged. So new writes queue behind snapshot data for only a few milliseconds. A snapshot
  * pauses while the replica has no free memory.
+ *
+ * The budget for background work does not apply, because a starting member waits for its snapshots.
  */
 import { coalesced } from '../../lib/clock.ts'
 import type { Entry } from '../../model/entry.ts'
@@ -51,16 +53,15 @@ export class Snapshots {
   readonly #continueLater: () => void
 
   constructor(
-    context: Pick<Context, 'background' | 'clock' | 'discards' | 'store'>,
+    context: Pick<Context, 'clock' | 'discards' | 'store'>,
     sender: ReplicationSender,
     totals: SnapshotTotals,
   ) {
     this.#context = context
     this.#sender = sender
     this.#totals = totals
-    const step = (): void => this.#continue()
-    this.#continueSoon = () => context.background.run(step)
-    this.#continueLater = coalesced(context.clock, ROUND_MS, this.#continueSoon)
+    this.#continueSoon = coalesced(context.clock, 'soon', () => this.#continue())
+    this.#continueLater = coalesced(context.clock, ROUND_MS, () => this.#continue())
   }
 
   /**
