@@ -343,7 +343,7 @@ spec:
             limits:
               memory: 768Mi
             requests:
-              cpu: 100m
+              cpu: 250m
               memory: 768Mi
           volumeMounts:
             - name: tmp

@@ -192,7 +192,7 @@ updatePartition: 0
 resources:
   requests:
     # -- CPU that a node must have free for the pod.
-    cpu: 100m
+    cpu: 250m
     # -- Memory that a node must have free for the pod. Empty: the same as the limit, so that the
     # node cannot run out of memory.
     memory: null

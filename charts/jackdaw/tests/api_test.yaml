@@ -56,12 +56,12 @@ tests:
     set:
       resources.limits.memory: 4Gi
     asserts:
-      - equal: { path: "spec.template.spec.containers[0].resources", value: { limits: { memory: 4Gi }, requests: { cpu: 100m, memory: 4Gi } } }
+      - equal: { path: "spec.template.spec.containers[0].resources", value: { limits: { memory: 4Gi }, requests: { cpu: 250m, memory: 4Gi } } }
   - it: uses the given requests, and none if all are null
     set:
       resources: { requests: { memory: 600Mi }, limits: null }
     asserts:
-      - equal: { path: "spec.template.spec.containers[0].resources.requests", value: { cpu: 100m, memory: 600Mi } }
+      - equal: { path: "spec.template.spec.containers[0].resources.requests", value: { cpu: 250m, memory: 600Mi } }
   - it: accepts null for parts of the pod
     set:
       podLabels: null

@@ -52,7 +52,7 @@ tests:
       options.unshardedDatabases: all
     asserts:
       - matchRegexRaw: { pattern: 'More pods will not serve more' }
-      - matchRegexRaw: { pattern: 'adds pods from 70m of CPU on' }
+      - matchRegexRaw: { pattern: 'adds pods from 175m of CPU on' }
   - it: warns if there are fewer pods than copies
     set:
       replicaCount: 1
