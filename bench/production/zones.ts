@@ -7,12 +7,14 @@ import { createConnection, createServer, type Socket } from 'node:net'
 import { HOST, SERVER_CORE } from '../machine.ts'
 import type { Section } from '../report.ts'
 import { median, type Plan } from '../rounds.ts'
-import { connect, fill, keyOf, send, VALUE } from './clients.ts'
+import { Clients, connect, fill, keyOf, send, VALUE } from './clients.ts'
 import { DEFAULT_STORE_MIB, Pods } from './pods.ts'
 
 const PROXY_HOST = '127.0.0.2'
 const ROUND_TRIP_MS = 2
 const PIPELINE = 100
+/** At this rate, a read often waits for the answer to the previous batch. */
+const RATE = 500
 
 export async function measureZones({ quick }: Plan): Promise<Section> {
   using proxy = new DelayingProxy()
@@ -38,20 +40,28 @@ export async function measureZones({ quick }: Plan): Promise<Section> {
     ['EXPIRE', `hash:${i}`, '60'],
   ]).flat()
   const rows: string[][] = []
-  for (const [name, commands] of Object.entries({
-    'a forwarded `GET`': [['GET', keyOf(forwarded)]],
-    [`pipeline of ${PIPELINE} \`GET\``]: reads,
-    [`pipeline of ${PIPELINE} mixed reads and writes`]: mixed,
-  })) {
+  const add = async (
+    name: string,
+    rounds: number,
+    measure: (roundTripMs: number) => Promise<number>,
+  ): Promise<void> => {
     const pairs: [number, number][] = []
-    for (let i = 0; i < (quick ? 200 : 2000); i++)
-      pairs.push([await time(commands, 0), await time(commands, ROUND_TRIP_MS)])
+    for (let i = 0; i < (quick ? rounds / 5 : rounds); i++) pairs.push([await measure(0), await measure(ROUND_TRIP_MS)])
     const [nearMs, farMs] = [median(pairs.map(([ms]) => ms)), median(pairs.map(([, ms]) => ms))]
-    rows.push([name, ...[nearMs, farMs, (farMs - nearMs) / ROUND_TRIP_MS].map((figure) => figure.toFixed(1))])
+    rows.push([name, ...[nearMs, farMs, (farMs - nearMs) / ROUND_TRIP_MS].map((figure) => figure.toFixed(2))])
   }
+  const read = ['GET', keyOf(forwarded)]
+  await add(`pipeline of ${PIPELINE} \`GET\``, 1000, (ms) => time(reads, ms))
+  await add(`pipeline of ${PIPELINE} mixed reads and writes`, 1000, (ms) => time(mixed, ms))
+  await add('a forwarded `GET`', 1000, (ms) => time([read], ms))
+  using clients = new Clients([pods.at(0)], RATE, (own) => send(own, read))
+  await add(`the same, ${RATE} per second`, 20, async (ms) => {
+    proxy.delayMs = ms / 2
+    return (await clients.report(500)).p50Ms
+  })
   return {
     title: `A round trip of ${ROUND_TRIP_MS} ms between members`,
-    text: 'Medians in ms for one client, with keys in many slots. A proxy between the members adds the delay.',
+    text: 'Medians in ms. The pipelines use many slots. A proxy between the members adds the delay.',
     head: ['', 'without the delay', 'with it', 'added round trips'],
     rows,
     notes: [],
