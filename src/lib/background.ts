@@ -4,7 +4,7 @@
  *
  * The work comes in short steps, which run in the order of their arrival. A member without requests
  * runs them in every turn of the event loop. While requests arrive, a token bucket limits all steps
- * together to a quarter of the time. No load reduces the budget to zero, so the work always ends.
+ * together to a tenth of the time. No load reduces the budget to zero, so the work always ends.
  *
  * A step that overruns the budget leaves no debt. So work that must keep pace with writes can take
  * larger steps, and a pause of the process is not charged to the work.
@@ -12,11 +12,11 @@
 import type { Clock } from './clock.ts'
 
 /** The time for steps in one turn of the event loop. Higher: requests wait longer. */
-const SLICE_MS = 1
+const SLICE_MS = 0.5
 /** A busy member has long turns. It may save up to this much of the budget for one slice. */
 const MAX_SLICE_MS = 2
 /** Requests get this many times as much time as the steps. Higher: the work takes longer. */
-const REQUEST_WEIGHT = 3
+const REQUEST_WEIGHT = 9
 /** The budget applies until no request has arrived for this time. */
 const QUIET_MS = 100
 
@@ -69,7 +69,7 @@ export class Background {
       step(beganMs + sliceMs)
       this.#endedMs = this.#clock.now()
       this.#creditMs = Math.max(0, sliceMs - (this.#endedMs - beganMs))
-      if (this.#creditMs === 0) break
+      if (this.#creditMs < SLICE_MS) break
     }
     this.#isScheduled = false
     if (this.#steps.size > 0) this.#schedule()

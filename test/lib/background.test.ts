@@ -34,19 +34,19 @@ function shares(stepsMs: readonly number[], requestsUntilMs: number): number[] {
   return jobs.map(({ workedMs }) => Math.round((100 * workedMs) / TOTAL_MS))
 }
 
-test('while requests arrive, all jobs share a quarter of the time', () => {
-  assert.equal(shares([1], TOTAL_MS), [25])
-  assert.equal(shares([0.1], TOTAL_MS), [25])
-  assert.equal(shares([1, 1, 1, 1, 1], TOTAL_MS), [5, 5, 5, 5, 5])
+test('while requests arrive, all jobs share a tenth of the time', () => {
+  assert.equal(shares([0.5], TOTAL_MS), [10])
+  assert.equal(shares([0.1], TOTAL_MS), [10])
+  assert.equal(shares([0.5, 0.5], TOTAL_MS), [5, 5])
 })
 
 test('without requests, the jobs get all of the time', () => {
   assert.equal(shares([1, 1], 0), [50, 50])
-  assert.equal(shares([1], TOTAL_MS / 2), [61])
+  assert.equal(shares([0.5], TOTAL_MS / 2), [53])
 })
 
 test('a long step does not lengthen the pause after it', () => {
-  assert.equal(shares([7], TOTAL_MS), [70])
+  assert.equal(shares([5], TOTAL_MS), [50])
 })
 
 test.run()

@@ -103,13 +103,13 @@ function run(
   return { worstMs, share: workedMs / clock.now(), worstBacklog }
 }
 
-test('it removes expired entries in short slices, with a quarter of the time while requests arrive', () => {
+test('it removes expired entries in short slices, with a tenth of the time while requests arrive', () => {
   const few = run(5_000, true)
   assert.ok(few.share < 0.03, `${few.share} of the time`)
   const many = run(80_000, false)
   assert.ok(many.worstBacklog < 80_000 / 4, `${many.worstBacklog} entries had expired and were there`)
   const tooMany = run(1_000_000, true)
-  assert.ok(tooMany.share > 0.2 && tooMany.share < 0.3, `${tooMany.share} of the time`)
+  assert.ok(tooMany.share > 0.09 && tooMany.share < 0.15, `${tooMany.share} of the time`)
   for (const { worstMs } of [few, many, tooMany]) assert.ok(worstMs < 3, `a slice of ${worstMs} ms`)
 })
 
