@@ -213,9 +213,9 @@ export const BUFFERED_SLOTS = 4
 export const HALF_CLOSE_MS = 200
 /**
  * The longest that a member without a search index delays its response to a scan. The member then
- * responds that it is not ready, and the caller asks again. Must be below `forwardTimeoutMs`.
+ * responds that it is not ready, and the caller asks again.
  */
-export const PART_WAIT_MS = 50
+export const PART_WAIT_MS = 200
 /**
  * Limits for the keys that a scan without a search index selects in one pass, and for the number of
  * such selections. Higher: fewer passes, but more memory and longer pauses.

@@ -84,17 +84,20 @@ export class OrderedScan {
    * scan that finds few keys can take long.
    */
   #respond(query: PartQuery, done: (page: PartialPage | null) => void): void {
-    const { clock, hybrid, store } = this.#context
-    const untilMs = clock.now() + PART_WAIT_MS
+    const { clock, forwardTimeoutMs, hybrid, store } = this.#context
+    const waitMs = Math.min(PART_WAIT_MS, forwardTimeoutMs / 2)
+    const untilMs = clock.now() + waitMs
     const select = (): void => {
       const selection = this.#selections.of(query)
-      if (selection === null) clock.after(PART_WAIT_MS, () => done(null))
+      if (selection === null) clock.after(waitMs, () => done(null))
       else if (selection.advance(hybrid.physicalMs())) done(this.#page(selection, query))
       else if (clock.now() < untilMs) clock.soon(select)
       else done(null)
     }
     clock.soon(() => {
-      if (store.prepareSearch(query, hybrid.physicalMs(), INDEX_STEPS)) done(this.#page(store, query))
+      // Each page helps to build the index, but not at the expense of its own pass.
+      const steps = this.#selections.isPassRunning(query) ? 1 : INDEX_STEPS
+      if (store.prepareSearch(query, hybrid.physicalMs(), steps)) done(this.#page(store, query))
       else select()
     })
   }

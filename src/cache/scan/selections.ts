@@ -10,6 +10,7 @@
  */
 import { compareBytes } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
+import { TimeSlice } from '../../lib/time-slice.ts'
 import { Entry } from '../../model/entry.ts'
 import { slotOf } from '../../model/slot.ts'
 import type { SearchPass, Store } from '../../store/index.ts'
@@ -38,7 +39,7 @@ export class Selections {
 
   /** Returns the selection for this page of a scan, or `null` if too many passes are running. */
   of(query: PartQuery): Selection | null {
-    const id = [query.scanId, query.prefix.join(), query.suffix.join()].join(' ')
+    const id = idOf(query)
     let selection = this.#kept.get(id)
     if (selection === undefined && !this.#makeRoom()) return null
     if (selection === undefined || !selection.covers(query.after)) selection = new Selection(this.#context, query)
@@ -48,12 +49,20 @@ export class Selections {
     return selection
   }
 
+  isPassRunning(query: PartQuery): boolean {
+    return this.#kept.size > 0 && this.#kept.get(idOf(query))?.isComplete === false
+  }
+
   /** A running pass is never dropped for another one, because then none of them might finish. */
   #makeRoom(): boolean {
     if (this.#kept.size < MAX_SELECTIONS) return true
     const [oldest] = [...this.#kept].filter(([, one]) => one.isComplete).sort(([, a], [, b]) => a.usedMs - b.usedMs)
     return oldest !== undefined && this.#kept.delete(oldest[0])
   }
+}
+
+function idOf({ scanId, prefix, suffix }: PartQuery): string {
+  return `${scanId} ${prefix.join()} ${suffix.join()}`
 }
 
 /** The matching keys above `#after` and up to `#last`. `null` means that there is no such bound. */
@@ -86,10 +95,12 @@ class Selection implements Pick<Store, 'search'> {
     return (this.#after?.compare(after) ?? 0) <= 0 && (this.#last?.compare(after) ?? 1) > 0
   }
 
-  /** Takes the next step of the pass. Returns whether the selection is complete. */
+  /** Continues the pass for one time slice. Returns whether the selection is complete. */
   advance(nowMs: number): boolean {
     if (this.isComplete) return true
-    this.isComplete = this.#pass(nowMs, SEARCH_STEPS, this.#add)
+    const slice = new TimeSlice(this.#context.clock).begin()
+    do this.isComplete = this.#pass(nowMs, SEARCH_STEPS, this.#add)
+    while (!this.isComplete && !slice.overNow())
     if (this.isComplete) this.#cut()
     return this.isComplete
   }

@@ -36,6 +36,9 @@ const KEPT = 128
  */
 const PAGE = 100
 
+/** A pass prefetches this many entries at a time. With more, their pages do not stay in the TLB. */
+const PREFETCHED = 128
+
 type Visit = (entry: Entry, slot: number) => boolean
 
 export class KeySearch {
@@ -55,13 +58,16 @@ export class KeySearch {
   withoutIndex({ prefix, suffix, after }: SearchQuery, isWanted: (slot: number) => boolean): SearchPass {
     const { records, tables } = this.#indexes
     const cursor = new TableCursor(tables)
+    const matches = (address: number): boolean =>
+      (suffix.length === 0 || records.keyEndsWith(address, suffix)) &&
+      records.keyBeginsWith(address, prefix) &&
+      (after === null || records.compareKey(address, after, 0, after.length) > 0)
     return (nowMs, maxSteps, visit) => {
       const addresses = new Uint32Array(cursor.next(maxSteps, isWanted))
-      records.prefetch(addresses, 0, addresses.length)
-      for (const address of addresses) {
-        if (!records.keyEndsWith(address, suffix) || !records.keyBeginsWith(address, prefix)) continue
-        if (after !== null && records.compareKey(address, after, 0, after.length) <= 0) continue
-        if (!this.#indexes.isVisible(address, nowMs)) continue
+      for (let i = 0; i < addresses.length; i++) {
+        if (i % PREFETCHED === 0) records.prefetch(addresses, i, Math.min(addresses.length, i + PREFETCHED))
+        const address = addresses[i] as number
+        if (!matches(address) || !this.#indexes.isVisible(address, nowMs)) continue
         records.readInto(address, this.#shown)
         visit(this.#shown)
       }

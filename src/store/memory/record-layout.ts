@@ -448,7 +448,8 @@ export class RecordLayout {
 
   #holdsAt(address: number, from: number, bytes: Bytes): boolean {
     const stored = this.bytesOf(address)
-    for (let i = 0; i < bytes.length; i++) if (stored[from + i] !== bytes[i]) return false
+    // Keys tend to begin alike, so the last bytes differ first.
+    for (let i = bytes.length - 1; i >= 0; i--) if (stored[from + i] !== bytes[i]) return false
     return true
   }
 

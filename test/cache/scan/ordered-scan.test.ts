@@ -300,15 +300,20 @@ test('without an index, scans outlast their time limit, and only a few passes ru
   const cluster = new ScanCluster()
   cluster.put('key')
   cluster.withoutIndexes()
-  let [running, most] = [0, 0]
+  let [running, most, workedMs] = [0, 0, 0]
+  const now = cluster.clock.now.bind(cluster.clock)
+  cluster.clock.now = () => now() + workedMs
   cluster.member('b').store.beginPass = () => {
     most = Math.max(most, ++running)
-    let steps = 0
-    return () => ++steps === TIMEOUT_MS / 10 && --running >= 0
+    const endMs = now() + 2 * TIMEOUT_MS
+    return () => {
+      workedMs += 2
+      return now() >= endMs && --running >= 0
+    }
   }
   cluster.clock.soon = (fn) => void cluster.clock.after(20, fn)
   const errors: unknown[] = []
-  for (let i = 0; i <= MAX_SELECTIONS; i++) cluster.scan().next((error) => void errors.push(error))
+  for (let i = 0; i <= MAX_SELECTIONS; i++) cluster.scan().next((error, _page) => errors.push(error))
   cluster.clock.runUntilTrue(() => errors.length > MAX_SELECTIONS, 10 * TIMEOUT_MS, 'all pages')
   assert.equal([...new Set(errors)], [null])
   assert.is(most, MAX_SELECTIONS)
