@@ -93,7 +93,7 @@ export class Clients implements Disposable {
     let nextMs = performance.now()
     const tick = (): void => {
       const nowMs = performance.now()
-      for (; nextMs <= nowMs; nextMs -= (Math.log(1 - this.#random.next()) * 1000) / perSecond) {
+      for (; nextMs <= nowMs; nextMs += (-Math.log(1 - this.#random.next()) * 1000) / perSecond) {
         this.#dueMs.push(nowMs)
         const client = this.#idle.shift()
         if (client !== undefined) void this.#work(client)
