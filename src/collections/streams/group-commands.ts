@@ -401,8 +401,7 @@ function summarizePending(call: Call, group: Group): null {
   if (first === undefined) return null
   writeString(call.results, first.id)
   writeString(call.results, groups.lastPending(group).id)
-  for (const { name, pending } of groups.consumersOf(group)) {
-    if (pending === 0) continue
+  for (const { name, pending } of groups.ownersOf(group)) {
     writeString(call.results, name)
     addNumbers(call, pending)
   }
@@ -424,7 +423,7 @@ function listGroups(call: Call): null {
   for (const group of groups.all()) {
     writeString(call.results, group.name)
     writeString(call.results, group.lastId)
-    addNumbers(call, groups.consumersOf(group).length, group.pending, group.entriesRead, progress.lagOf(group))
+    addNumbers(call, groups.countConsumers(group), group.pending, group.entriesRead, progress.lagOf(group))
   }
   return null
 }

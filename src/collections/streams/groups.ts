@@ -57,6 +57,8 @@ export const UNKNOWN = -1
  */
 export const PENDING_BYTES = 72
 
+/** Looking up one item takes about as long as reading this many in sequence. */
+const ITEMS_PER_LOOKUP = 16
 const NUMBER_BYTES = 6
 const value = new ByteWriter()
 const item = new ByteWriter()
@@ -130,6 +132,27 @@ export class Groups {
   consumersOf(group: Group): Consumer[] {
     const numbers = Array.from(this.#scan(keyOf(Section.Name, group.number)), () => this.#value().u48())
     return numbers.map((number) => this.consumer(number))
+  }
+
+  /** Counts the consumers of a group without reading them. O(leaves). */
+  countConsumers({ number }: Group): number {
+    const { items } = this.#stream.collection
+    this.#seek(keyOf(Section.Name, number))
+    const first = items.index
+    this.#seek(keyOf(Section.Name, number + 1))
+    return items.index - first
+  }
+
+  /**
+   * Returns the consumers that have pending entries, in the order of their names. Reads either the
+   * consumers or the pending entries of the group, whichever is cheaper.
+   */
+  ownersOf(group: Group): Consumer[] {
+    if (group.pending > ITEMS_PER_LOOKUP * this.countConsumers(group))
+      return this.consumersOf(group).filter(({ pending }) => pending > 0)
+    const numbers = new Set<number>()
+    for (const _ of this.#scan(keyOf(Section.Pending, group.number))) numbers.add(this.#value().u48())
+    return Array.from(numbers, (number) => this.consumer(number)).sort((a, b) => a.name.compare(b.name))
   }
 
   /** Creates a consumer. The caller must call `Stream.save` afterwards. */

@@ -170,7 +170,7 @@ export const XINFO: CommandRow = containerRow('XINFO', 'stream', '5.0.0', 'Conta
     name: 'GROUPS',
     arity: 3,
     summary: 'Lists the consumer groups of a stream, with their pending entries and their lag.',
-    complexity: 'O(log N) for each group and consumer.',
+    complexity: 'O(log N) for each group.',
     syntax: 'key',
     action: listing(GroupCommand.List, (results) => {
       const { name, consumers, pending, lastId, counts } = readGroup(results)
