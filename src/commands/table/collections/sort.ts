@@ -88,18 +88,22 @@ function lookupOf(pattern: string, args: Arguments, execute: Execute, mayRead: (
   }
 }
 
-/** Returns the elements of the key to sort. `isOrdered` is false for a set, which has no order. */
-function elementsOf(args: Arguments, execute: Execute): { elements: string[]; isOrdered: boolean } {
+/** Opens the collection to sort. A missing key is an empty list. */
+function sourceOf(args: Arguments, execute: Execute): Collection {
   const operation = on(new Operation(), Op.Get, args, 1)
   operation.flags = Flag.AnyType
   const { entry } = execute(operation)
-  if (entry === null) return { elements: [], isOrdered: true }
+  if (entry === null) return collection.create(ValueKind.List)
   if (!SORTED_KINDS.includes(entry.kind)) throw new CacheError('WRONG_TYPE', ERRORS.WRONG_TYPE.meaning)
-  const { buffer, items, kind } = collection.open(entry.value, entry.valueStart, entry.valueEnd)
+  return collection.open(entry.value, entry.valueStart, entry.valueEnd)
+}
+
+/** Returns the elements at the positions `[from, to)`. */
+function elementsOf({ buffer, items }: Collection, from: number, to: number): string[] {
   const elements: string[] = []
-  for (let more = items.first(); more; more = items.next())
+  for (let more = from < to && items.seek(from); more && from + elements.length < to; more = items.next())
     elements.push(buffer.toString('latin1', items.keyStart, items.keyEnd))
-  return { elements, isOrdered: kind !== ValueKind.Set }
+  return elements
 }
 
 function compare<T extends string | number>(one: T, other: T): number {
@@ -144,15 +148,18 @@ function sorts(mayStore: boolean): AtomicCommand['run'] {
         return found
       }
     }
-    const { elements, isOrdered } = elementsOf(args, execute)
+    const source = sourceOf(args, execute)
+    const { length } = source
+    const first = Math.min(length, Math.max(start, 0))
+    const end = count < 0 ? length : Math.min(length, first + count)
+    const [from, to] = isDescending ? [length - end, length - first] : [first, end]
     const isConstant = by !== null && !by.includes('*')
-    const sorted =
-      isConstant && isOrdered
-        ? elements
-        : inOrder(elements, isAlpha || isConstant, by === null || isConstant ? (element) => element : lookup(by))
-    if (isDescending) sorted.reverse()
-    const from = Math.max(start, 0)
-    const chosen = sorted.slice(from, count < 0 ? undefined : from + count)
+    const weightOf: Lookup = by === null || isConstant ? (element) => element : lookup(by)
+    const chosen =
+      isConstant && source.kind !== ValueKind.Set
+        ? elementsOf(source, from, to)
+        : inOrder(elementsOf(source, 0, length), isAlpha || isConstant, weightOf).slice(from, to)
+    if (isDescending) chosen.reverse()
     const lookups = get.map(lookup)
     const values = lookups.length === 0 ? chosen : chosen.flatMap((element) => lookups.map((lookup) => lookup(element)))
     if (storeAt === 0) {
