@@ -58,5 +58,5 @@ export class Counters {
 }
 
 function isRead(code: Op): boolean {
-  return code === Op.Get || code === Op.ReadCollection
+  return code === Op.Get || code === Op.ReadString || code === Op.ReadCollection
 }

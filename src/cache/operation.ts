@@ -85,6 +85,13 @@ export const Op = codes('Op', {
    * `Condition.IfLease`, the operation releases the lease instead. See `stampede-leases.ts`.
    */
   Lease: 16,
+  /**
+   * Answers the query in `value` (`model/string-query.ts`), in `count` or in the value of `entry`.
+   * A missing key counts as an empty string.
+   */
+  ReadString: 17,
+  /** Adds the hashed elements in `value` to a HyperLogLog (`model/hyperloglog.ts`). */
+  HyperLogLogAdd: 18,
 })
 export type Op = CodeOf<typeof Op>
 
@@ -459,7 +466,7 @@ export interface Outcome {
    * the error `RESPONSE_TOO_LARGE`, this field holds the size of the refused result instead.
    */
   readonly length: number
-  /** The numeric result of a collection command, such as the length that LLEN returns. */
+  /** The numeric result of a collection command or a string query, such as that of LLEN. */
   readonly count: number
   /** Whether the condition of an `Op.Require` holds. */
   readonly requirementMet: boolean
@@ -597,6 +604,8 @@ const ROWS = tableOf(Op, {
   Require: row('require', { writes: false, repeatable: true }),
   Describe: row('describe', { writes: false, repeatable: true }),
   BitField: row('bit-field', { needsString: true, stores: true, returnsValue: true }),
+  ReadString: row('read-string', { writes: false, repeatable: true, needsString: true, returnsValue: true }),
+  HyperLogLogAdd: row('hyperloglog-add', { needsString: true, stores: true }),
   ReadCollection: row('read-collection', { writes: false, repeatable: true, returnsValue: true }),
   WriteCollection: row('write-collection', { stores: true, returnsValue: true }),
   // A lease request is safe to resend. If the first attempt was granted the lease and its response

@@ -23,7 +23,7 @@ import type { ClusterInfo } from './topology/cluster-info.ts'
 
 /** Whether a replica may execute this kind of operation, which must not change any entry. */
 export function isReplicaRead(code: Op): boolean {
-  return code === Op.Get || code === Op.ReadCollection || code === Op.Describe
+  return code === Op.Get || code === Op.ReadString || code === Op.ReadCollection || code === Op.Describe
 }
 
 export class ReplicaReads {

@@ -36,6 +36,8 @@ export const HashCommand = codes('HashCommand', {
   Scan: 9,
   /** Returns random fields (HRANDFIELD). The arguments are described at `randomItems`. */
   Random: 10,
+  /** `count` is the length of a field's value plus 1, or 0 if the field is missing. */
+  Measure: 11,
 })
 export type HashCommand = CodeOf<typeof HashCommand>
 
@@ -78,6 +80,13 @@ function getFields(call: Call): ErrorCode | null {
   return null
 }
 
+function measureField(call: Call): null {
+  const { items } = call.collection
+  const { buffer, start, end } = call.args.next()
+  if (items.find(buffer, start, end)) call.count = items.valueEnd - items.valueStart + 1
+  return null
+}
+
 const stored = new Entry()
 const amount = new Entry()
 
@@ -115,6 +124,7 @@ export const HASH_COMMANDS = tableOf(HashCommand, {
   Set: writeRow(ValueKind.Hash, EventCode.HashSet, setFields),
   SetNew: writeRow(ValueKind.Hash, EventCode.HashSet, setNewField),
   Get: readRow(ValueKind.Hash, getFields),
+  Measure: readRow(ValueKind.Hash, measureField),
   Delete: writeRow(ValueKind.Hash, EventCode.HashDelete, removeItems),
   Length: readRow(ValueKind.Hash, countItems),
   All: readRow(ValueKind.Hash, allItems),

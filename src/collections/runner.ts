@@ -4,12 +4,14 @@
  *     command   u8 code | arguments, as strings
  */
 
-import { MalformedError } from '../lib/bytes.ts'
+import { MalformedError, NO_BYTES } from '../lib/bytes.ts'
 import type { Delta } from '../model/delta.ts'
-import { type Entry, isCollection } from '../model/entry.ts'
+import { type Entry, isCollection, ValueKind } from '../model/entry.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import { EventCode } from '../model/key-event.ts'
 import { giveAway } from '../model/own-buffer.ts'
+import { isPatch, isValidPatch, patchedLength } from '../model/patch.ts'
+import { compareVersions } from '../model/version.ts'
 import { Call, type CollectionCommand } from './call.ts'
 import { type Collection, NoRoomError } from './collection.ts'
 import { HASH_COMMANDS, type HashCommand } from './hashes.ts'
@@ -70,19 +72,33 @@ export class CommandRunner extends Call {
   }
 
   /**
-   * Replays a delta (a command that the primary has executed) on the entry `found`, which must have
-   * the version that the primary had before the command. A delta without a command changes only the
-   * expiry. Returns false if the delta cannot be applied.
+   * Replays a delta (a command that the primary has executed) on the stored entry `found`, and
+   * completes `entry`, which has arrived without value and tags. The caller must then pass `entry`
+   * and `delta` to the store. Returns false if the delta cannot be applied, for example because it
+   * is based on another version.
    */
-  follow({ command, start, end }: Delta, found: Entry): boolean {
-    if (start < end) {
-      this.isRepeated = true
-      const error = this.run(command, start, end, found)
-      this.isRepeated = false
-      return error === null && this.changed
+  follow(delta: Delta, found: Entry, entry: Entry): boolean {
+    if (compareVersions(found, delta) !== 0 || compareVersions(entry, found) <= 0) return false
+    if (found.tombstone || entry.tombstone) return false
+    if (found.isTagInvalidated) {
+      // This member has learned of the invalidation before the primary, and has dropped the value.
+      // The new version has the same tags, so it is invalid too.
+      entry.markTagInvalidated()
+      delta.end = delta.start
     }
-    this.collection.open(found.value, found.valueStart, found.valueEnd)
-    return isCollection(found.kind)
+    entry.copyTags(found).setValue(found.value, found.valueStart, found.valueEnd).kind = found.kind
+    if (delta.start === delta.end) return true
+    if (isPatch(delta)) {
+      entry.setValue(NO_BYTES, 0, patchedLength(delta)).kind = ValueKind.String
+      return !isCollection(found.kind) && isValidPatch(delta, found.valueEnd - found.valueStart)
+    }
+    this.isRepeated = true
+    const error = this.run(delta.command, delta.start, delta.end, found)
+    this.isRepeated = false
+    const { buffer, start, end, growthBytes } = this.collection
+    entry.setValue(buffer, start, end)
+    delta.growthBytes = growthBytes
+    return error === null && this.changed
   }
 }
 

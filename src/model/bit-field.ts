@@ -6,7 +6,6 @@
  * them as one operation.
  */
 
-import { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { type CodeOf, codes } from '../lib/codes.ts'
 
 export const FieldAction = codes('FieldAction', {
@@ -44,57 +43,56 @@ const SIGNED = 0x80
 
 /** Encodes each access in 16 bytes: u8 action | u8 overflow | u16 type | u32 offset | i64 value. */
 export function encodeFieldAccesses(accesses: readonly FieldAccess[]): Buffer {
-  const writer = new ByteWriter(accesses.length * ENCODED_BYTES)
+  const encoded = Buffer.allocUnsafe(accesses.length * ENCODED_BYTES)
+  let at = 0
   for (const { action, signed, width, offset, value, overflow } of accesses) {
-    writer
-      .u8(action)
-      .u8(overflow)
-      .u16((signed ? SIGNED : 0) | width)
-      .u32(offset)
-    writer.buffer.writeBigInt64BE(value, writer.claim(8))
+    encoded[at] = action
+    encoded[at + 1] = overflow
+    encoded.writeUInt16BE((signed ? SIGNED : 0) | width, at + 2)
+    encoded.writeUInt32BE(offset, at + 4)
+    at = encoded.writeBigInt64BE(value, at + 8)
   }
-  return writer.toBuffer()
+  return encoded
 }
 
-function* decode(encoded: Buffer): Generator<FieldAccess> {
-  const reader = new ByteReader(encoded)
-  while (reader.remaining >= ENCODED_BYTES) {
-    const action = reader.u8() as FieldAction
-    const overflow = reader.u8() as Overflow
-    const type = reader.u16()
-    const offset = reader.u32()
-    const value = reader.buffer.readBigInt64BE(reader.skip(8))
-    yield { action, overflow, signed: (type & SIGNED) !== 0, width: Math.min(64, type & (SIGNED - 1)), offset, value }
+function accessAt(encoded: Buffer, at: number): FieldAccess {
+  const type = encoded.readUInt16BE(at + 2)
+  return {
+    action: encoded[at] as FieldAction,
+    overflow: encoded[at + 1] as Overflow,
+    signed: (type & SIGNED) !== 0,
+    width: Math.min(64, type & (SIGNED - 1)),
+    offset: encoded.readUInt32BE(at + 4),
+    value: encoded.readBigInt64BE(at + 8),
   }
 }
 
-/**
- * Returns the length in bytes that a value must have to hold all fields that the encoded BITFIELD
- * accesses write. Returns 0 if the accesses only read.
- */
-export function writtenFieldsEnd(encoded: Buffer): number {
-  let end = 0
-  for (const { action, offset, width } of decode(encoded)) {
-    if (action !== FieldAction.Read) end = Math.max(end, Math.ceil((offset + width) / 8))
-  }
-  return end
+interface FieldResults {
+  /**
+   * The decimal result of each access, followed by a comma. An access that fails because of an
+   * overflow leaves only its comma.
+   */
+  readonly results: string
+  /** The new bytes of the value, by their position. */
+  readonly changes: ReadonlyMap<number, number>
+  /** The length that the value needs to hold all written fields. */
+  readonly length: number
 }
 
-/**
- * Executes the encoded BITFIELD accesses in order on `bytes`. `results` has the decimal result of
- * each access, followed by a comma. An access that fails because of an overflow leaves only its
- * comma.
- */
-export function accessFields(encoded: Buffer, bytes: Buffer): { results: string; changed: boolean } {
+/** Executes the encoded BITFIELD accesses in order, without changing `bytes`. */
+export function accessFields(encoded: Buffer, bytes: Buffer): FieldResults {
+  const changes = new Map<number, number>()
   let results = ''
-  let changed = false
-  for (const { action, signed, width, offset, value, overflow } of decode(encoded)) {
+  let { length } = bytes
+  for (let at = 0; at + ENCODED_BYTES <= encoded.length; at += ENCODED_BYTES) {
+    const { action, signed, width, offset, value, overflow } = accessAt(encoded, at)
     const cut = signed ? BigInt.asIntN : BigInt.asUintN
-    const old = cut(width, readBits(bytes, offset, width))
+    const old = cut(width, readBits(bytes, changes, offset, width))
     if (action === FieldAction.Read) {
       results += `${old},`
       continue
     }
+    length = Math.max(length, Math.ceil((offset + width) / 8))
     const given = signed || action === FieldAction.Add ? value : BigInt.asUintN(64, value)
     const wanted = action === FieldAction.Add ? old + given : given
     const fits = cut(width, wanted) === wanted
@@ -105,10 +103,9 @@ export function accessFields(encoded: Buffer, bytes: Buffer): { results: string;
     const stored = fits || overflow === Overflow.Wrap ? cut(width, wanted) : limitOf(signed, width, wanted > 0n)
     results += `${action === FieldAction.Add ? stored : old},`
     if (stored === old) continue
-    writeBits(bytes, offset, width, BigInt.asUintN(width, stored))
-    changed = true
+    writeBits(bytes, changes, offset, width, BigInt.asUintN(width, stored))
   }
-  return { results, changed }
+  return { results, changes, length }
 }
 
 /**
@@ -120,21 +117,22 @@ function limitOf(signed: boolean, width: number, highest: boolean): bigint {
   return signed ? -(1n << bits) : 0n
 }
 
-function readBits(bytes: Buffer, offset: number, width: number): bigint {
+function readBits(bytes: Buffer, changes: Map<number, number>, offset: number, width: number): bigint {
   const end = Math.ceil((offset + width) / 8)
   let window = 0n
-  for (let at = Math.floor(offset / 8); at < end; at++) window = (window << 8n) | BigInt(bytes[at] ?? 0)
+  for (let at = Math.floor(offset / 8); at < end; at++)
+    window = (window << 8n) | BigInt(changes.get(at) ?? bytes[at] ?? 0)
   return window >> BigInt(end * 8 - offset - width)
 }
 
-/** Writes the `width` bits of `value` at the bit position `offset`. `bytes` must be long enough. */
-function writeBits(bytes: Buffer, offset: number, width: number, value: bigint): void {
+/** Writes the `width` bits of `value` at the bit position `offset`, into `changes`. */
+function writeBits(bytes: Buffer, changes: Map<number, number>, offset: number, width: number, value: bigint): void {
   const end = Math.ceil((offset + width) / 8)
   const shift = BigInt(end * 8 - offset - width)
   let mask = ((1n << BigInt(width)) - 1n) << shift
   let window = value << shift
   for (let at = end - 1; at >= Math.floor(offset / 8); at--) {
-    bytes[at] = ((bytes[at] as number) & ~Number(mask & 0xffn)) | Number(window & 0xffn)
+    changes.set(at, ((changes.get(at) ?? bytes[at] ?? 0) & ~Number(mask & 0xffn)) | Number(window & 0xffn))
     mask >>= 8n
     window >>= 8n
   }

@@ -36,7 +36,6 @@ import { SLOT_COUNT, slotOf } from '../model/slot.ts'
 import { SlotSet } from '../model/slot-set.ts'
 import { DATABASES } from '../model/stored-key.ts'
 import { decodeTagRules, type TagRule } from '../model/tags.ts'
-import { compareVersions } from '../model/version.ts'
 import type { Disk, DiskResult, FileSizes } from './disk.ts'
 import { anyNumberOf, fileNumberOf, numberOf, PART, resemblesData } from './file-names.ts'
 import { Holds } from './holds.ts'
@@ -543,11 +542,7 @@ export class Recovery {
       this.#missesEntry ||= entry.isLive(this.#nowMs)
       return
     }
-    if (compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) return
-    const { collection } = this.#commands
-    entry.kind = collection.kind
-    entry.setValue(collection.buffer, collection.start, collection.end)
-    this.#apply(entry, slot, delta)
+    if (this.#commands.follow(delta, found, entry)) this.#apply(entry, slot, delta)
   }
 }
 

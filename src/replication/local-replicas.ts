@@ -21,7 +21,7 @@ import type { RequestBatch } from '../model/request-batch.ts'
 import { SLOT_COUNT, slotOf } from '../model/slot.ts'
 import { filterRanges } from '../model/slot-ranges.ts'
 import { SlotSet } from '../model/slot-set.ts'
-import { compareStamps, compareVersions } from '../model/version.ts'
+import { compareStamps } from '../model/version.ts'
 import { sameHistory, sameTerm, type Term } from '../placement/index.ts'
 import type { Context } from './core/context.ts'
 import { type Copy, encodeTerms } from './core/messages.ts'
@@ -132,7 +132,7 @@ export class LocalReplicas implements ReceiverEvents {
     // A flush or invalidation has already made the resulting entry invalid, so the delta need not
     // be applied to compute its value.
     if (store.isInvalidated(entry)) return this.#applyWrite(entry, slot)
-    if (!isKnown || compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) {
+    if (!isKnown || !this.#commands.follow(delta, found, entry)) {
       // The delta cannot be applied, because this replica lacks the version of the key that the
       // delta is based on. If the replica has another version of the key, that version is now
       // outdated and is removed. The copy of the slot is marked as incomplete.
@@ -140,10 +140,6 @@ export class LocalReplicas implements ReceiverEvents {
       table.copyIncomplete(slot)
       return slot
     }
-    const { collection } = this.#commands
-    delta.growthBytes = collection.growthBytes
-    entry.kind = collection.kind
-    entry.setValue(collection.buffer, collection.start, collection.end)
     return this.#applyWrite(entry, slot, delta)
   }
 

@@ -529,3 +529,9 @@ export const TAG_RULES_PER_CALL = 4096
  * old primary may ask later whether a transfer succeeded.
  */
 export const MAX_REMEMBERED_OFFERS = 1000
+
+/**
+ * For a replica that is not in sync, a primary remembers up to this many keys whose whole values it
+ * has sent, so that deltas can follow. Higher: more heap. Lower: values are sent whole more often.
+ */
+export const MAX_SENT_WHOLE = 10_000

@@ -92,6 +92,12 @@ export const REMOVED_SHARE = 1 / 1024
 export const EPOCH_SHARE = 1 / 8
 export const MAX_EPOCH_MS = 240_000
 
+/**
+ * A string that outgrows its block gets up to this share of spare bytes. Lower: APPEND copies the
+ * string more often. Higher: growing strings take more memory.
+ */
+export const SPARE_SHARE = 1 / 16
+
 // Settings for the size advisor, which estimates how many misses a larger store would have.
 
 /**

@@ -8,7 +8,8 @@
  *   script, or while replicated entries wait for their primaries to evict.
  * - Lookups by key and by slot: a keyed hash table for each slot (`slot-tables.ts`).
  * - Searches by prefix and suffix: two sorted indexes (`search-indexes.ts`, `key-search.ts`).
- * - Overwrites: in place if the new record fits, else in a new block.
+ * - Overwrites: in place if the new record fits, else in a new block. A patch (`patch.ts`) or a new
+ *   expiry leaves the other bytes of the value where they are.
  * - Eviction: approximate, by sampling (`eviction-policy.ts`, `evictor.ts`).
  * - Expiry: expired entries and old tombstones are found by time (`expiry-wheel.ts`, `sweeper.ts`).
  * - Invalidation: rules make old entries invisible at once (`invalidation-rules.ts`). They are
@@ -32,6 +33,7 @@ import { type InvalidationRule, MIN_RULE_MS, RULE_MS } from '../model/invalidati
 import { KeySampler } from '../model/key-sampler.ts'
 import type { MissProjection } from '../model/miss-projection.ts'
 import { OWN_BUFFER_BYTES, takeOver } from '../model/own-buffer.ts'
+import { applyPatch, isPatch } from '../model/patch.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
 import { SLOT_ENTRIES_PER_TURN, slotOf } from '../model/slot.ts'
 import type { SlotSet } from '../model/slot-set.ts'
@@ -68,6 +70,7 @@ import {
   OVERDRAWN_SHARE,
   RESERVE_SHARE,
   SEGMENTS,
+  SPARE_SHARE,
 } from './options.ts'
 import {
   type ApplyOutcome,
@@ -345,14 +348,17 @@ export class SlabStore implements Store {
     if (entry.tagsLength > 0 && this.#indexes.tagRules.covers(entry)) return this.apply(endOf(entry), nowMs, slot)
     if (!this.missing.isUnused && !entry.tombstone && (old === 0 || !records.isLive(old, nowMs)))
       this.missing.created(hash)
+    const edit = delta?.editsStored ? delta : null
+    if (edit !== null && (old === 0 || records.compareVersion(old, edit.ms, edit.counter, edit.writer) !== 0))
+      return 'stale'
     // If the new entry's bytes lie in the store's own memory, copy them first, because the write
     // may move or overwrite them. A value that was changed in place needs no copy, as long as its
     // record stays where it is.
-    const hasValue = old !== 0 && records.hasValue(old, entry)
-    let source = hasValue ? entry : this.#outside(entry)
+    const hasValue = edit === null && old !== 0 && records.hasValue(old, entry)
+    let source = hasValue || edit !== null ? entry : this.#outside(entry)
     const mark =
       old === 0 ? this.#eviction.onInsert(hash, nowMs) : this.#eviction.onRead(records.lastAccessOf(old), nowMs)
-    if (old !== 0 && this.#indexes.overwriteInPlace(old, source, slot)) {
+    if (old !== 0 && this.#overwriteInPlace(old, source, slot, edit)) {
       records.setLastAccess(old, mark)
       this.#newest.note(slot, entry)
       this.log?.applied(source, delta)
@@ -364,13 +370,11 @@ export class SlabStore implements Store {
     const writer = writers.acquire(entry.writer)
     if (writer < 0) return 'full'
     const isCopy = !this.#evictor.ownSlots.has(slot)
-    const oldBytes = old === 0 ? 0 : arena.sizeOf(old) * GRANULE_BYTES + INDEX_BYTES
     this.#evictor.begin(nowMs, old, isCopy)
-    if (delta !== undefined && entry.bytes >= EXPECTED_FROM_BYTES) this.#evictor.endExpectation()
+    if (delta !== undefined && edit === null && entry.bytes >= EXPECTED_FROM_BYTES) this.#evictor.endExpectation()
     const applied =
-      old === 0 ? this.#insert(source, slot, hash, writer, mark) : this.#overwrite(source, slot, writer, mark)
+      old === 0 ? this.#insert(source, slot, hash, writer, mark) : this.#overwrite(source, slot, writer, mark, edit)
     if (applied) {
-      this.growthBytes = this.#indexes.bytesFor(source) - oldBytes
       if (old === 0) this.epochs.onInsert(this.growthBytes / GRANULE_BYTES, arena.limitGranules, nowMs)
       this.#advisor.onWritten(hash)
       this.#newest.note(slot, source)
@@ -833,6 +837,20 @@ export class SlabStore implements Store {
     records.setLastAccess(block, mark)
     this.#indexes.account(block, slot)
     this.#indexes.index(block, slot, hash)
+    this.growthBytes = this.#indexes.bytesFor(entry)
+    return true
+  }
+
+  /** The fast path of an overwrite. Returns false, without a change, if it does not apply. */
+  #overwriteInPlace(address: number, entry: Entry, slot: number, edit: Delta | null): boolean {
+    if (edit === null) return this.#indexes.overwriteInPlace(address, entry, slot)
+    const { records } = this.#indexes
+    const start = records.valueStart(address)
+    const length = records.valueLength(address)
+    if (entry.valueEnd - entry.valueStart !== length) return false
+    entry.setValue(records.bytesOf(address), start, start + length)
+    if (!this.#indexes.overwriteInPlace(address, entry, slot)) return false
+    if (isPatch(edit)) applyPatch(edit, entry.value, start, length)
     return true
   }
 
@@ -841,25 +859,45 @@ export class SlabStore implements Store {
    * `#evictor.pinned`, which protects it from eviction. Returns false if there is not enough
    * memory.
    */
-  #overwrite(entry: Entry, slot: number, writer: number, mark: number): boolean {
+  #overwrite(entry: Entry, slot: number, writer: number, mark: number, edit: Delta | null): boolean {
     const { arena, records } = this.#indexes
     const granules = records.granulesFor(entry)
-    const block = arena.isOwn(this.#evictor.pinned)
-      ? this.#blockForOwn(granules)
-      : this.#blockFor(granules, entry, slot)
+    const oldGranules = arena.sizeOf(this.#evictor.pinned)
+    const roomy = edit === null ? granules : granules + Math.floor(granules * SPARE_SHARE)
+    const wantsSpare = edit !== null && isPatch(edit) && granules > oldGranules
+    let block = edit !== null && granules <= oldGranules ? this.#evictor.pinned : 0
+    if (wantsSpare) block = this.#blockFor(roomy, entry, slot)
+    if (block === 0) block = this.#blockFor(granules, entry, slot)
     if (block === 0) return false
     const old = this.#evictor.pinned
     this.#indexes.unaccount(old, slot)
-    this.#write(block, entry, writer)
+    if (edit === null) this.#write(block, entry, writer)
+    else this.#writeEdited(old, block, entry, writer, edit)
     records.setLastAccess(block, mark)
     if (block === old) {
-      arena.shrink(old, granules)
+      arena.shrink(old, roomy)
     } else {
       this.#indexes.redirect(old, block)
       arena.free(old)
     }
     this.#indexes.account(block, slot)
+    this.growthBytes = ((edit === null ? arena.chargeOf(granules) : arena.sizeOf(block)) - oldGranules) * GRANULE_BYTES
     return true
+  }
+
+  /**
+   * Writes an entry whose value results from the record at `old` and the delta. `block` may be that
+   * record. The old bytes are copied only if their position changes.
+   */
+  #writeEdited(old: number, block: number, entry: Entry, writer: number, edit: Delta): void {
+    const { records } = this.#indexes
+    const bytes = records.bytesOf(block)
+    const from = records.valueStart(old)
+    const to = records.valueStartFor(block, entry)
+    const oldLength = records.valueLength(old)
+    if (block !== old || from !== to) records.bytesOf(old).copy(bytes, to, from, from + oldLength)
+    if (isPatch(edit)) applyPatch(edit, bytes, to, oldLength)
+    records.write(block, entry.setValue(bytes, to, to + entry.valueEnd - entry.valueStart), writer)
   }
 
   /**
@@ -895,14 +933,14 @@ export class SlabStore implements Store {
   }
 
   /**
-   * Returns the block in which to write the new version of an entry of ordinary size: its current
-   * block, or a new one. Returns 0 if there is not enough memory. Only the difference in size is
-   * freed by eviction, because the store always keeps enough memory free to hold both blocks during
-   * the write.
+   * Returns the block in which to write the new version of an entry: its current block, or a new
+   * one. Returns 0 if there is not enough memory. Only the difference in size is freed by eviction,
+   * because the store always keeps enough memory free to hold both blocks during the write.
    */
   #blockFor(granules: number, entry: Entry, slot: number): number {
     const { arena, records } = this.#indexes
     const evictor = this.#evictor
+    if (arena.isOwn(evictor.pinned)) return this.#blockForOwn(granules)
     const oldGranules = arena.sizeOf(evictor.pinned)
     if (granules <= oldGranules) return evictor.pinned
     // A tombstone needs no check for free memory. It may use all of the memory that is normally

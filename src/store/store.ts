@@ -261,7 +261,9 @@ export interface Store {
    * Stores the entry if its version is above the stored one and no invalidation rule covers it. May
    * evict other entries. Copies all bytes, except as described in `model/own-buffer.ts`. The value
    * may be the stored one, changed in place. Passing the key's `slot`, or the `handle` from a
-   * `peek`, saves work. `delta` is passed on to the log. O(1).
+   * `peek`, saves work. `delta` is passed on to the log. With `Delta.editsStored`, the store must
+   * have the delta's version, the key and the tags must be outside the store, and `entry` refers to
+   * the new stored value afterwards. O(1).
    */
   apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle, delta?: Delta): ApplyOutcome
 

@@ -200,7 +200,13 @@ test('a pop whose reply would be too long removes nothing, but a replica follows
   const pop = command(ListCommand.PopLeft, [String(items)])
   assert.is(runner.run(pop, 0, pop.length, list), 'MESSAGE_TOO_LARGE')
   assert.is(new Collection().open(list.value, list.valueStart, list.valueEnd).length, items)
-  assert.ok(runner.follow(Object.assign(new Delta(), { command: pop, start: 0, end: pop.length }), list))
+  assert.ok(
+    runner.follow(
+      Object.assign(new Delta(), { command: pop, start: 0, end: pop.length }),
+      list,
+      new Entry().setVersion(1, 0, 'a'),
+    ),
+  )
 })
 
 test.run()

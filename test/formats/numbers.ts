@@ -17,6 +17,7 @@ import { assetPath } from '../../src/lib/asset-path.ts'
 import { FieldAction, Overflow } from '../../src/model/bit-field.ts'
 import { ValueKind } from '../../src/model/item.ts'
 import { EventCode } from '../../src/model/key-event.ts'
+import { StringQuery } from '../../src/model/string-query.ts'
 import { FrameType } from '../../src/replication/stream/frames.ts'
 
 const GROUPS = {
@@ -28,6 +29,7 @@ const GROUPS = {
   EventCode,
   ExpiryMode,
   FieldAction,
+  StringQuery,
   Flag,
   FrameType,
   GroupCommand,

@@ -1,4 +1,5 @@
 /** Key state: what an operation finds under its key, and whether that meets its condition. */
+import { NO_BYTES } from '../../lib/bytes.ts'
 import { Entry, NEVER } from '../../model/entry.ts'
 import { EntryHandle } from '../../model/entry-handle.ts'
 import type { Version } from '../../model/version.ts'
@@ -32,6 +33,11 @@ export class KeyState {
   /** The stored entry, even if it is expired or a tombstone. `null` if the store has none. */
   get stored(): Entry | null {
     return this.known ? this.found : null
+  }
+
+  /** A view of the value, which is empty if the key is not live. */
+  get value(): Buffer {
+    return this.live ? this.found.valueBytes() : NO_BYTES
   }
 
   /** The expiry of the entry in ms since 1970. `NEVER` if the key has none or is not live. */

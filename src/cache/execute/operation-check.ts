@@ -28,7 +28,8 @@ export class OperationCheck {
     const { ownership, limits } = this.#context
     const { maxKeyBytes } = limits
     const storesCollection = isCollection(operation.kind)
-    const maxValueBytes = storesCollection || code === Op.ReadCollection ? MAX_COLLECTION_BYTES : limits.maxValueBytes
+    const isNotStored = code === Op.ReadCollection || code === Op.ReadString || code === Op.HyperLogLogAdd
+    const maxValueBytes = storesCollection || isNotStored ? MAX_COLLECTION_BYTES : limits.maxValueBytes
     const keyBytes = clientKeyBytes(operation, operation.key, keyStart, keyEnd)
     if (keyBytes > maxKeyBytes || keyEnd === keyStart) return keyRefusal(keyBytes, maxKeyBytes)
     if (code === Op.Get) return null

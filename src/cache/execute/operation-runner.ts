@@ -1,7 +1,7 @@
 /**
  * Executes operations at the primary of their slot, synchronously on the store.
  *
- * The replication stream contains the resulting entry, not the operation, so replicas decide
+ * The replication stream contains the resulting entry or a deterministic delta, so replicas decide
  * nothing. The version of a write is above the versions of the replaced entry, of all earlier
  * writes of this member, and of the last flush.
  *
@@ -24,16 +24,19 @@ import {
 } from '../../collections/index.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import { addFloat, addInteger } from '../../model/arithmetic.ts'
-import { accessFields, writtenFieldsEnd } from '../../model/bit-field.ts'
-import { Delta, MIN_DELTA_BYTES } from '../../model/delta.ts'
+import { accessFields } from '../../model/bit-field.ts'
+import { Delta } from '../../model/delta.ts'
 import { Entry, isCollection, NEVER, ValueKind } from '../../model/entry.ts'
 import type { EntryHandle } from '../../model/entry-handle.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { type HybridClock, raiseAbove } from '../../model/hybrid-clock.ts'
+import { HyperLogLog } from '../../model/hyperloglog.ts'
 import { EVENT_NEW_KEY, EventCode } from '../../model/key-event.ts'
 import { giveAway, OWN_BUFFER_BYTES } from '../../model/own-buffer.ts'
+import { PatchWriter, patchedCopy, patchedLength } from '../../model/patch.ts'
 import { PRECISION_MS, type Removal } from '../../model/removal-reason.ts'
 import { slotOf } from '../../model/slot.ts'
+import { answerQuery } from '../../model/string-query.ts'
 import { setTagStamp } from '../../model/tags.ts'
 import type { Store } from '../../store/index.ts'
 import { Condition, ExpiryMode, Flag, Op, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
@@ -99,6 +102,10 @@ const POP_EVENTS: readonly number[] = [
   EventCode.SortedSetPopMax,
 ]
 
+/** All runners share these, because no operation begins before the previous one has ended. */
+const patch = new PatchWriter()
+const registers = new HyperLogLog()
+
 export class OperationRunner {
   readonly #store: Entries
   readonly #ownership: Writes
@@ -118,7 +125,7 @@ export class OperationRunner {
   readonly #oldBytes = Buffer.allocUnsafeSlow(OLD_BYTES)
   readonly #result = new Result()
   readonly #commands: CommandRunner
-  /** A reused entry whose value carries the results of a collection command, or a list of tags. */
+  /** A reused entry whose value carries the results of a command, or a list of tags. */
   readonly #returned = new Entry()
   readonly #delta = new Delta()
   readonly #strings = new StringReader()
@@ -230,9 +237,14 @@ export class OperationRunner {
       case Op.IncrementFloat:
         return this.#increment(operation, state)
       case Op.Append:
-        return this.#append(operation, state)
+        return this.#setRange(operation, state, this.#result.length)
       case Op.SetRange:
-        return this.#setRange(operation, state)
+        if (operation.valueEnd === operation.valueStart) return this.#unwritten(null)
+        return this.#setRange(operation, state, operation.offset)
+      case Op.ReadString:
+        return this.#readString(operation, state)
+      case Op.HyperLogLogAdd:
+        return this.#addToHyperLogLog(operation, state)
       case Op.BitField:
         return this.#bitField(operation, state)
       case Op.Rename:
@@ -456,14 +468,8 @@ export class OperationRunner {
     if (expiresAtMs === found.expiresAtMs && expiresAtMs === NEVER) return this.#unwritten(old)
     if (!this.#meetsCondition(operation, state, expiresAtMs)) return this.#unwritten(old)
     if (isPast(expiresAtMs, state.nowMs)) return this.#writeTombstone(operation, state, old)
-    const { kind, value, valueStart, valueEnd } = found
-    if (isCollection(kind) && valueEnd - valueStart > MIN_DELTA_BYTES) {
-      this.#written.setValue(value, valueStart, valueEnd)
-      return this.#write(operation, state, kind, expiresAtMs, old, this.#delta.set(found, NO_BYTES, 0, 0))
-    }
-    // Copy the value, because the write may move or reuse its memory in the store.
-    this.#written.setValue(Buffer.from(found.valueBytes()))
-    return this.#write(operation, state, kind, expiresAtMs, old)
+    this.#written.setValue(found.value, found.valueStart, found.valueEnd)
+    return this.#write(operation, state, found.kind, expiresAtMs, old, this.#delta.set(found, NO_BYTES, 0, 0))
   }
 
   #increment(operation: Operation, state: KeyState): Outcome {
@@ -479,43 +485,61 @@ export class OperationRunner {
     return this.#write(operation, state, ValueKind.Json, keeps ? keptMs : expiryOf(operation, state), this.#written)
   }
 
-  #append(operation: Operation, state: KeyState): Outcome {
-    if (!this.#meetsCondition(operation, state)) return this.#unwritten(null)
-    const { value, valueStart, valueEnd } = operation
-    const stored = state.live ? state.found.valueBytes() : NO_BYTES
-    if (stored.length + valueEnd - valueStart > this.#maxValueBytes) return this.#fail('VALUE_TOO_LARGE')
-    this.#written.setValue(Buffer.concat([stored, value.subarray(valueStart, valueEnd)]))
-    return this.#write(operation, state, ValueKind.String, state.expiresAtMs, null)
+  #readString(operation: Operation, state: KeyState): Outcome {
+    const { flags, key, keyStart, keyEnd } = operation
+    const answer = answerQuery(operation, state.value)
+    if (answer === null) return this.#fail('INTERNAL')
+    if (typeof answer === 'number') this.#result.count = answer
+    else if (!this.#mayReturn(operation, answer.length)) return this.#result
+    else this.#result.entry = this.#returned.setKey(key, keyStart, keyEnd).setValue(answer)
+    // This lookup only records the hit or miss, for eviction and statistics.
+    if ((flags & Flag.NoTouch) === 0)
+      this.#store.get(key, keyStart, keyEnd, state.nowMs, state.found, state.slot, state.handle)
+    return this.#result
   }
 
-  #setRange(operation: Operation, state: KeyState): Outcome {
-    const { value, valueStart, valueEnd, offset } = operation
-    if (valueEnd === valueStart) return this.#unwritten(null)
+  #setRange(operation: Operation, state: KeyState, offset: number): Outcome {
     if (!this.#meetsCondition(operation, state)) return this.#unwritten(null)
+    const { value, valueStart, valueEnd } = operation
     const end = offset + valueEnd - valueStart
     if (end > this.#maxValueBytes) return this.#fail('VALUE_TOO_LARGE')
-    const stored = state.live ? state.found.valueBytes() : NO_BYTES
-    const result = Buffer.alloc(Math.max(stored.length, end))
-    stored.copy(result)
-    value.copy(result, offset, valueStart, valueEnd)
-    this.#written.setValue(result)
-    return this.#write(operation, state, ValueKind.String, state.expiresAtMs, null)
+    patch.begin(Math.max(this.#result.length, end)).put(offset, value, valueStart, valueEnd)
+    return this.#writePatch(operation, state, null)
   }
 
   #bitField(operation: Operation, state: KeyState): Outcome {
     if (!this.#meetsCondition(operation, state)) return this.#unwritten(null)
-    const accesses = operation.valueBytes()
-    const end = writtenFieldsEnd(accesses)
-    if (end > this.#maxValueBytes) return this.#fail('VALUE_TOO_LARGE')
-    const stored = state.live ? state.found.valueBytes() : NO_BYTES
-    const value = Buffer.alloc(Math.max(stored.length, end))
-    stored.copy(value)
-    const { results, changed } = accessFields(accesses, value)
-    const returned = new Entry().setKey(operation.keyBytes()).setValue(Buffer.from(results))
-    if (!this.#mayReturn(operation, returned.valueEnd - returned.valueStart)) return this.#result
-    if (!changed && value.length === stored.length) return this.#unwritten(returned)
+    const { results, changes, length } = accessFields(operation.valueBytes(), state.value)
+    const grows = length > this.#result.length
+    if (grows && length > this.#maxValueBytes) return this.#fail('VALUE_TOO_LARGE')
+    if (!this.#mayReturn(operation, results.length)) return this.#result
+    const returned = this.#returned
+      .setKey(operation.key, operation.keyStart, operation.keyEnd)
+      .setValue(Buffer.from(results))
+    if (changes.size === 0 && !grows) return this.#unwritten(returned)
+    patch.begin(length)
+    for (const [offset, byte] of changes) patch.putByte(offset, byte)
+    return this.#writePatch(operation, state, returned)
+  }
+
+  #addToHyperLogLog(operation: Operation, state: KeyState): Outcome {
+    registers.clear()
+    const error = state.live ? registers.merge(state.value) : null
+    if (error !== null) return this.#fail(error)
+    const changed = registers.add(operation.valueBytes())
+    if (state.live && changed.length === 0) return this.#unwritten(null)
+    if (registers.writePatch(changed, patch)) return this.#writePatch(operation, state, null)
+    const value = registers.encode()
+    if (value.length > this.#maxValueBytes) return this.#fail('VALUE_TOO_LARGE')
     this.#written.setValue(value)
-    return this.#write(operation, state, ValueKind.String, state.expiresAtMs, returned)
+    return this.#write(operation, state, ValueKind.String, state.expiresAtMs, null)
+  }
+
+  /** Writes the changes in `patch` to the string of the operation's key. */
+  #writePatch(operation: Operation, state: KeyState, returned: Entry | null): Outcome {
+    const delta = state.live ? this.#delta.set(state.found, patch.command, patch.start, patch.end) : undefined
+    this.#written.setValue(state.live ? NO_BYTES : patchedCopy(patch, NO_BYTES), 0, patchedLength(patch))
+    return this.#write(operation, state, ValueKind.String, state.expiresAtMs, returned, delta)
   }
 
   #runCommand(operation: Operation, state: KeyState): Outcome {
@@ -793,6 +817,8 @@ function eventOf({ code, expiry, event }: Operation): EventCode {
       return EventCode.SetRange
     case Op.BitField:
       return EventCode.SetBits
+    case Op.HyperLogLogAdd:
+      return EventCode.HyperLogLogAdd
     default:
       if (event !== null) return event
       return expiry === ExpiryMode.In || expiry === ExpiryMode.At ? EventCode.SetWithExpiry : EventCode.Set

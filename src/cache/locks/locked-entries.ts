@@ -9,11 +9,13 @@
  * executed several times. Each execution, called a round, starts from the entries as they were
  * locked.
  */
+
 import { NO_BYTES } from '../../lib/bytes.ts'
 import { AtomicUnit } from '../../model/atomic-unit.ts'
 import { Delta } from '../../model/delta.ts'
 import { Entry, isCollection } from '../../model/entry.ts'
 import { CacheError } from '../../model/errors.ts'
+import { isPatch, patchedCopy } from '../../model/patch.ts'
 import { slotOf } from '../../model/slot.ts'
 import type { Version } from '../../model/version.ts'
 import type { EntryInfo, Store } from '../../store/index.ts'
@@ -217,8 +219,11 @@ export class LockedEntries
     const name = nameOf(entry)
     const { event, origin, value, valueStart, valueEnd } = entry
     const withoutValue = (): Entry => entry.copy(false).copyTags(entry)
-    const isInPlace = delta !== undefined && value === this.#entries.get(name)?.value
-    const copy = isInPlace ? withoutValue().setValue(value, valueStart, valueEnd) : entry.copy()
+    const old = this.#entries.get(name)
+    let copy: Entry
+    if (delta === undefined || old === undefined) copy = entry.copy()
+    else if (isPatch(delta)) copy = withoutValue().setValue(patchedCopy(delta, old.valueBytes()))
+    else copy = value === old.value ? withoutValue().setValue(value, valueStart, valueEnd) : entry.copy()
     this.#entries.set(name, copy)
     const earlier = this.#written.get(name) ?? []
     if (delta === undefined || !this.#remote.has(name) || earlier[0]?.delta === null)

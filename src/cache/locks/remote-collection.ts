@@ -14,7 +14,6 @@
  * rental problem).
  */
 import { CommandRunner, isRandomCommand, isSameCommand, type SpeculatedCommand } from '../../collections/index.ts'
-import { MIN_DELTA_BYTES } from '../../model/delta.ts'
 import type { Entry } from '../../model/entry.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import type { CollectionKind } from '../../model/item.ts'
@@ -70,11 +69,8 @@ export class RemoteCollection {
 
   constructor(entry: Entry, bytes: number) {
     // Build a placeholder for the value, which stays at the primary. The placeholder has the header
-    // of a collection with one item. It is longer than `MIN_DELTA_BYTES`, so that EXPIRE writes a
-    // delta. For a shorter value, EXPIRE would write the whole value, and so store the placeholder.
-    const placeholder = Buffer.alloc(MIN_DELTA_BYTES + 1)
-    placeholder.set([entry.kind, 1])
-    this.entry = entry.setValue(placeholder)
+    // of a collection with one item.
+    this.entry = entry.setValue(Buffer.of(entry.kind, 1, 0))
     this.bytes = bytes
   }
 

@@ -228,10 +228,8 @@ export class SlotLocks {
     if (delta === null) return this.#context.ownership.write(entry, slot)
     // An earlier write of this transaction may have evicted the collection.
     const found = this.#collectionOf(entry.keyBytes(), delta)
-    if (found === null || !this.#commands.follow(delta, found)) return 'stale'
-    const { buffer, start, end, growthBytes } = this.#commands.collection
-    delta.growthBytes = growthBytes
-    return this.#context.ownership.write(entry.setValue(buffer, start, end), slot, undefined, delta)
+    if (found === null || !this.#commands.follow(delta, found, entry)) return 'stale'
+    return this.#context.ownership.write(entry, slot, undefined, delta)
   }
 
   /**

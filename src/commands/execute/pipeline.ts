@@ -357,7 +357,8 @@ export function rememberKeys({ tracking }: Session, { reads, row }: ResolvedComm
 export function adaptTo(session: Session, operation: Operation, writes: boolean, cache: Cache): void {
   operation.timing = session.timing
   operation.setRoom(session.control.room)
-  if (session.noTouch && operation.code === Op.Get) operation.flags |= Flag.NoTouch
+  if (session.noTouch && (operation.code === Op.Get || operation.code === Op.ReadString))
+    operation.flags |= Flag.NoTouch
   if (session.ack !== AckMode.Local && operationRow(operation.code)?.writes === true) operation.ack = session.ack
   if (session.tracking !== null) operation.origin = session.tracking.origin
   if (!writes) operation.maxStaleMs = session.readStaleMs

@@ -29,6 +29,10 @@ export function failureText(error: ErrorCode, operation: Op): string {
       return 'ERR hash value is not an integer'
     case 'HASH_NOT_NUMBER':
       return 'ERR hash value is not a float'
+    case 'NOT_A_HYPERLOGLOG':
+      return 'WRONGTYPE Key is not a valid HyperLogLog string value.'
+    case 'HYPERLOGLOG_DAMAGED':
+      return 'INVALIDOBJ Corrupted HLL object detected'
     case 'INDEX_OUT_OF_RANGE':
       return 'ERR index out of range'
     case 'SCORE_NOT_A_NUMBER':

@@ -32,6 +32,7 @@ import {
   FLUSH_BYTES,
   IN_SYNC_MS,
   MAX_BACKLOG_BYTES,
+  MAX_SENT_WHOLE,
   MAX_SNAPSHOT_RETRY_MS,
   SETTLE_MS,
   SILENT_MS,
@@ -410,6 +411,7 @@ export class ReplicationSender {
     if (this.#states[slot] === ReplicaState.InSync) return true
     const name = key.toString('latin1', keyStart, keyEnd)
     if (this.#sentWhole.has(name)) return true
+    if (this.#sentWhole.size >= MAX_SENT_WHOLE) this.#sentWhole.clear()
     this.#sentWhole.add(name)
     return false
   }

@@ -11,7 +11,8 @@
  * - 5: the length of the key, and the id of the member that wrote the entry.
  *
  * A tombstone or an entry with an expiry has four more words: two for the expiry time, and two for
- * its neighbours in the expiry wheel. The bytes of key and value follow.
+ * its neighbours in the expiry wheel. A long value always has room for them, so that EXPIRE and
+ * PERSIST need not move it. The bytes of key and value follow.
  *
  * Tags come last. One word has their number and their encoded length. It is followed by one link of
  * the tag index for each tag, and then by the encoded tags.
@@ -55,6 +56,10 @@ const TOMBSTONE_BIT = 8
 const TEMPORARY_BIT = 16
 const TAGGED_BIT = 32
 const LENGTH_SHIFT = 6
+/** From this length on, a value has room for an expiry. Must be a power of two. */
+const LONG_VALUE_BYTES = 16 * 1024
+/** A record has the words for an expiry if one of these bits of its word `VALUE` is set. */
+const LONG_HEADER_BITS = TEMPORARY_BIT | (-LONG_VALUE_BYTES << LENGTH_SHIFT)
 
 /**
  * The id of the member that wrote the entry is in the upper 16 bits of the record's word `KEY`. The
@@ -83,7 +88,7 @@ export class RecordLayout {
 
   /** Size of the block for an entry. */
   granulesFor(entry: Entry): number {
-    const fixed = HEADER_BYTES + (isTemporary(entry) ? TEMPORARY_BYTES : 0)
+    const fixed = headerBytesFor(entry)
     if (entry.tagsLength > 0) {
       const words = Math.ceil((fixed + entry.bytes - entry.tagsLength) / 4) + 1 + TAG_LINK_WORDS * countTags(entry)
       return Math.ceil((4 * words + entry.tagsLength) / GRANULE_BYTES)
@@ -121,11 +126,10 @@ export class RecordLayout {
       (entry.tombstone ? TOMBSTONE_BIT : 0) |
       (temporary ? TEMPORARY_BIT : 0)
     words[at + KEY] = keyLength | (writer << WRITER_SHIFT)
-    let to = granule * GRANULE_BYTES + HEADER_BYTES
+    const to = granule * GRANULE_BYTES + headerBytesFor(entry)
     if (temporary) {
       words[at + EXPIRY_LOW] = entry.expiresAtMs
       words[at + EXPIRY_HIGH] = Math.floor(entry.expiresAtMs / 2 ** 32)
-      to += TEMPORARY_BYTES
     }
     const bytes = arena.bytes[address >>> arena.shift] as Buffer
     copyBytes(entry.key, entry.keyStart, entry.keyEnd, bytes, to)
@@ -155,7 +159,7 @@ export class RecordLayout {
     const keyLength = key & 0xffff
     const valueLength = valueEnd - valueStart
     const expires = entry.expiresAtMs !== NEVER
-    const header = expires ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
+    const header = headerBytesFor(entry)
     const granules = (header + keyLength + valueLength + GRANULE_BYTES - 1) >>> GRANULE_SHIFT
     const hasValue = this.hasValue(address, entry)
     if (
@@ -163,6 +167,7 @@ export class RecordLayout {
       (!hasValue && ((words[at] as number) >>> SIZE_SHIFT !== granules || granules > arena.sharedGranules)) ||
       ((words[at + VALUE] as number) & (TEMPORARY_BIT | TOMBSTONE_BIT | TAGGED_BIT)) !==
         (expires ? TEMPORARY_BIT : 0) ||
+      headerBytesOf(words[at + VALUE] as number) !== header ||
       entry.tagsLength > 0 ||
       entry.tombstone
     )
@@ -190,7 +195,7 @@ export class RecordLayout {
 
   /** Returns the position in the block's segment at which `write` puts the value of `entry`. */
   valueStartFor(address: number, entry: Entry): number {
-    const header = isTemporary(entry) ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
+    const header = headerBytesFor(entry)
     return (address & this.#arena.mask) * GRANULE_BYTES + header + entry.keyEnd - entry.keyStart
   }
 
@@ -200,7 +205,11 @@ export class RecordLayout {
    * place.
    */
   hasValue(address: number, { value, valueStart }: Entry): boolean {
-    return value === this.bytesOf(address) && valueStart === this.keyStart(address) + this.keyLength(address)
+    return value === this.bytesOf(address) && valueStart === this.valueStart(address)
+  }
+
+  valueStart(address: number): number {
+    return this.keyStart(address) + this.keyLength(address)
   }
 
   /**
@@ -216,10 +225,9 @@ export class RecordLayout {
     const value = words[at + VALUE] as number
     const key = words[at + KEY] as number
     const high = words[at + MS_HIGH] as number
-    let keyStart = granule * GRANULE_BYTES + HEADER_BYTES
+    const keyStart = granule * GRANULE_BYTES + headerBytesOf(value)
     into.expiresAtMs = NEVER
     if ((value & TEMPORARY_BIT) !== 0) {
-      keyStart += TEMPORARY_BYTES
       into.expiresAtMs = (words[at + EXPIRY_HIGH] as number) * 2 ** 32 + (words[at + EXPIRY_LOW] as number)
     }
     const keyEnd = keyStart + (key & 0xffff)
@@ -315,7 +323,7 @@ export class RecordLayout {
     const words = this.wordsOf(address)
     const at = (address & this.#arena.mask) << 1
     const value = words[at + VALUE] as number
-    const header = value & TEMPORARY_BIT ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
+    const header = headerBytesOf(value)
     return at + wordAfter(header + ((words[at + KEY] as number) & 0xffff) + (value >>> LENGTH_SHIFT))
   }
 
@@ -386,7 +394,7 @@ export class RecordLayout {
 
   /** Returns the position of the key in the buffer that `bytesOf` returns. */
   keyStart(address: number): number {
-    const header = this.isTemporary(address) ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
+    const header = headerBytesOf(this.#word(address, VALUE))
     return (address & this.#arena.mask) * GRANULE_BYTES + header
   }
 
@@ -406,7 +414,7 @@ export class RecordLayout {
     const at = (address & arena.mask) << 1
     if (((words[at + KEY] as number) & 0xffff) !== end - start) return false
     const bytes = arena.bytes[address >>> arena.shift] as Buffer
-    const from = 4 * at + HEADER_BYTES + ((words[at + VALUE] as number) & TEMPORARY_BIT ? TEMPORARY_BYTES : 0) - start
+    const from = 4 * at + headerBytesOf(words[at + VALUE] as number) - start
     for (let i = start; i < end; i++) if (bytes[from + i] !== key[i]) return false
     return true
   }
@@ -426,7 +434,7 @@ export class RecordLayout {
     const words = arena.words[address >>> arena.shift] as Uint32Array
     const bytes = arena.bytes[address >>> arena.shift] as Buffer
     const at = (address & arena.mask) << 1
-    const from = 4 * at + HEADER_BYTES + ((words[at + VALUE] as number) & TEMPORARY_BIT ? TEMPORARY_BYTES : 0)
+    const from = 4 * at + headerBytesOf(words[at + VALUE] as number)
     return compareBytes(bytes, from, from + ((words[at + KEY] as number) & 0xffff), key, start, end)
   }
 
@@ -436,7 +444,7 @@ export class RecordLayout {
     const words = arena.words[address >>> arena.shift] as Uint32Array
     const bytes = arena.bytes[address >>> arena.shift] as Buffer
     const at = (address & arena.mask) << 1
-    const from = 4 * at + HEADER_BYTES + ((words[at + VALUE] as number) & TEMPORARY_BIT ? TEMPORARY_BYTES : 0)
+    const from = 4 * at + headerBytesOf(words[at + VALUE] as number)
     let i = from + ((words[at + KEY] as number) & 0xffff)
     let j = end
     while (i > from && j > start) {
@@ -462,6 +470,15 @@ export class RecordLayout {
     const arena = this.#arena
     ;(arena.words[address >>> arena.shift] as Uint32Array)[((address & arena.mask) << 1) + word] = value
   }
+}
+
+function headerBytesOf(valueWord: number): number {
+  return valueWord & LONG_HEADER_BITS ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
+}
+
+function headerBytesFor(entry: Entry): number {
+  const isLong = isTemporary(entry) || entry.valueEnd - entry.valueStart >= LONG_VALUE_BYTES
+  return isLong ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
 }
 
 function wordAfter(byte: number): number {

@@ -222,16 +222,21 @@ test('the operation table knows which operations write, have two keys, and may b
       [Op.ReadCollection, 'read-collection', false, true, false],
       [Op.WriteCollection, 'write-collection', true, false, false],
       [Op.Lease, 'lease', true, true, false],
+      [Op.ReadString, 'read-string', false, true, false],
+      [Op.HyperLogLogAdd, 'hyperloglog-add', true, false, false],
     ]
   for (const [code, name, writes, repeatable, twoKeys] of wanted) {
-    const adds = new Set<Op>([Op.Increment, Op.IncrementFloat, Op.Append, Op.WriteCollection]).has(code)
-    const needsString = (adds && code !== Op.WriteCollection) || new Set<Op>([Op.SetRange, Op.BitField]).has(code)
+    const adds = new Set<Op>([Op.Increment, Op.IncrementFloat, Op.Append, Op.HyperLogLogAdd, Op.WriteCollection]).has(
+      code,
+    )
+    const needsString =
+      (adds && code !== Op.WriteCollection) || new Set<Op>([Op.SetRange, Op.BitField, Op.ReadString]).has(code)
     const stores = adds || new Set<Op>([Op.Set, Op.SetRange, Op.Copy, Op.BitField]).has(code)
-    const returnsValue = /^(get|lease|bit-field|.*-collection)$/.test(name)
+    const returnsValue = /^(get|lease|bit-field|read-string|.*-collection)$/.test(name)
     assert.equal(operationRow(code), { name, writes, repeatable, twoKeys, needsString, stores, returnsValue })
     assert.is(isIdempotent(operationOf(code, 'k')), repeatable)
   }
-  for (const code of [0, 17, 99, 255, -1]) assert.is(operationRow(code as Op), undefined)
+  for (const code of [0, 19, 99, 255, -1]) assert.is(operationRow(code as Op), undefined)
 })
 
 test('the executed operations match the operation table', () => {

@@ -10,7 +10,6 @@ import {
   collectionAction,
   prepareStrings,
   replyCount,
-  replyExists,
   replyMap,
   replyPairs,
   replyString,
@@ -107,7 +106,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(1)',
     syntax: 'key field',
-    action: collectionAction(HashCommand.Get, replyExists),
+    action: collectionAction(HashCommand.Measure, (reply, { count }) => reply.integer(Math.min(1, count))),
   },
   {
     name: 'HDEL',
@@ -179,10 +178,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '3.2.0',
     complexity: 'O(1)',
     syntax: 'key field',
-    action: collectionAction(HashCommand.Get, (reply, outcome) => {
-      const { start, end } = resultsOf(outcome).next()
-      reply.integer(end - start)
-    }),
+    action: collectionAction(HashCommand.Measure, (reply, { count }) => reply.integer(Math.max(0, count - 1))),
   },
   {
     name: 'HRANDFIELD',

@@ -4,7 +4,7 @@
  * ENCODING returns what Redis would use by default, for tools that ask. Jackdaw stores all values
  * of a type in the same way.
  */
-import { Flag, Op, type Operation } from '../../../cache/operation.ts'
+import { Flag, Op, Operation } from '../../../cache/operation.ts'
 import { Collection } from '../../../collections/index.ts'
 import { type Entry, isCollection } from '../../../model/entry.ts'
 import { ValueKind } from '../../../model/item.ts'
@@ -80,11 +80,12 @@ const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
     complexity: 'O(1)',
     syntax: 'key',
     action: {
-      kind: 'one',
-      prepare: (args, operation) => {
-        on(operation, Op.Get, args, KEY_AT).flags = Flag.NoTouch | Flag.AnyType
-      },
-      writeReply: (reply, { entry }) => {
+      // An atomic command runs at the primary, so the value is not sent to this member.
+      kind: 'atomic',
+      run: (args, execute, reply) => {
+        const operation = on(new Operation(), Op.Get, args, KEY_AT)
+        operation.flags = Flag.NoTouch | Flag.AnyType
+        const { entry } = execute(operation)
         if (entry === null) reply.nil()
         else reply.text(encodingOf(entry))
       },

@@ -2,18 +2,21 @@
  * Commands on the bits of a value. Bit 0 is the highest bit of the first byte.
  *
  * SETBIT and BITFIELD are one operation at the primary of the key (see `model/bit-field.ts`), and
- * BITOP is executed atomically. The others read the value.
+ * BITOP is executed atomically. The others are queries (`model/string-query.ts`).
  */
+
 import type { Execute } from '../../../cache/cache.ts'
 import { Op, Operation, type Outcome } from '../../../cache/operation.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
-import { accessFields, encodeFieldAccesses, type FieldAccess, FieldAction, Overflow } from '../../../model/bit-field.ts'
+import { encodeFieldAccesses, type FieldAccess, FieldAction, Overflow } from '../../../model/bit-field.ts'
 import type { Entry } from '../../../model/entry.ts'
+import { fieldsQuery, OPEN_END, rangeQuery, StringQuery } from '../../../model/string-query.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
 import { integerArgument, parseInteger } from '../arguments/integer-argument.ts'
 import { ONE_KEY, on, reads, updates } from '../builders.ts'
+import { replyCount } from '../collections/actions.ts'
 import type { CommandRow } from '../command.ts'
 
 /**
@@ -27,9 +30,6 @@ const INVALID_TYPE = 'ERR Invalid bitfield type. Use something like i16 u8. Note
 
 const HASH = 0x23
 const COMMA = 0x2c
-
-/** A lookup table with the number of set bits in each byte value. */
-const BITS_OF = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll('0', '').length)
 
 /** Parses a bit offset. If `width` is given, `#n` stands for `n * width`, as in BITFIELD. */
 function offsetArgument(args: Arguments, i: number, width: number = 0): number {
@@ -60,16 +60,13 @@ function replySetBit(reply: ReplyWriter, { entry }: Outcome): void {
   reply.integerText(value, valueStart, valueEnd - 1)
 }
 
-function readValue(args: Arguments, operation: Operation): void {
-  on(operation, Op.Get, args, 1)
+function prepareGetBit(args: Arguments, operation: Operation): void {
+  const offset = offsetArgument(args, 2)
+  on(operation, Op.ReadString, args, 1).setValue(rangeQuery(StringQuery.CountBits, offset, offset, 1))
 }
 
 function bytesOf({ entry }: Outcome): Buffer {
   return entry === null ? NO_BYTES : entry.valueBytes()
-}
-
-function bitAt(value: Buffer, position: number): number {
-  return ((value[Math.floor(position / 8)] ?? 0) >> (7 - (position % 8))) & 1
 }
 
 function prepareBitField(args: Arguments, operation: Operation): void {
@@ -77,10 +74,11 @@ function prepareBitField(args: Arguments, operation: Operation): void {
 }
 
 function prepareReadOnlyBitField(args: Arguments, operation: Operation): void {
-  if (fieldAccesses(args).some(({ action }) => action !== FieldAction.Read)) {
+  const accesses = fieldAccesses(args)
+  if (accesses.some(({ action }) => action !== FieldAction.Read)) {
     throw new ReplyError('ERR BITFIELD_RO only supports the GET subcommand')
   }
-  readValue(args, operation)
+  on(operation, Op.ReadString, args, 1).setValue(fieldsQuery(encodeFieldAccesses(accesses)))
 }
 
 function fieldAccesses(args: Arguments): FieldAccess[] {
@@ -127,10 +125,11 @@ function typeArgument(args: Arguments, i: number): { signed: boolean; width: num
 }
 
 /**
- * Writes the reply of BITFIELD. `text` has the results as decimal numbers, each followed by a
+ * Writes the reply of BITFIELD. The outcome has the results as decimal numbers, each followed by a
  * comma. An empty result becomes null.
  */
-function writeResults(reply: ReplyWriter, text: Buffer): void {
+function replyFields(reply: ReplyWriter, outcome: Outcome): void {
+  const text = bytesOf(outcome)
   let count = 0
   for (const byte of text) if (byte === COMMA) count++
   reply.array(count)
@@ -142,125 +141,62 @@ function writeResults(reply: ReplyWriter, text: Buffer): void {
   }
 }
 
-/** A range of bit positions. `end` is exclusive. */
-interface Range {
-  readonly start: number
-  readonly end: number
-}
-
-/**
- * Returns the bit range that the arguments `[start [end [BYTE | BIT]]]`, from index `i` on, select
- * in a value of `length` bytes. The positions are in bytes by default, and negative ones count from
- * the end of the value.
- */
-function rangeOf(args: Arguments, i: number, length: number): Range {
-  if (args.count <= i) return { start: 0, end: length * 8 }
-  const bitsPerStep = args.count > i + 2 && args.is(i + 2, 'BIT') ? 1 : 8
-  const total = (length * 8) / bitsPerStep
-  const position = (at: number): number => {
-    const given = Number(integerArgument(args, at))
-    return Math.max(0, given < 0 ? total + given : given)
-  }
-  const start = position(i)
-  const last = args.count > i + 1 ? Math.min(position(i + 1), total - 1) : total - 1
-  return { start: start * bitsPerStep, end: (last + 1) * bitsPerStep }
-}
-
-/**
- * Validates the range arguments `[start [end [BYTE | BIT]]]` from index `i` on. Throws
- * `ReplyError`.
- */
-function checkRange(args: Arguments, i: number): void {
+/** Prepares a query on the range `[start [end [BYTE | BIT]]]` in the arguments from `i` on. */
+function prepareRange(args: Arguments, operation: Operation, code: StringQuery, i: number): void {
   if (args.count > i + 3) throw new ReplyError(SYNTAX_ERROR)
-  for (let at = i; at < Math.min(i + 2, args.count); at++) integerArgument(args, at)
-  if (args.count === i + 3 && !args.is(i + 2, 'BYTE') && !args.is(i + 2, 'BIT')) throw new ReplyError(SYNTAX_ERROR)
+  const first = args.count > i ? integerArgument(args, i) : 0
+  const last = args.count > i + 1 ? integerArgument(args, i + 1) : OPEN_END
+  const isInBytes = args.count < i + 3 || args.is(i + 2, 'BYTE')
+  if (!isInBytes && !args.is(i + 2, 'BIT')) throw new ReplyError(SYNTAX_ERROR)
+  on(operation, Op.ReadString, args, 1).setValue(rangeQuery(code, first, last, isInBytes ? 8 : 1))
 }
 
 function prepareBitCount(args: Arguments, operation: Operation): void {
   if (args.count === 3) throw new ReplyError(SYNTAX_ERROR)
-  checkRange(args, 2)
-  readValue(args, operation)
-}
-
-function replyBitCount(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {
-  const value = bytesOf(outcome)
-  let { start, end } = rangeOf(args, 2, value.length)
-  if (args.count > 3 && isBackwards(args)) end = start
-  let count = 0
-  for (; start < end && start % 8 !== 0; start++) count += bitAt(value, start)
-  for (; start < end && end % 8 !== 0; end--) count += bitAt(value, end - 1)
-  for (let at = start / 8; at < end / 8; at++) count += BITS_OF[value[at] as number] as number
-  reply.integer(count)
-}
-
-/**
- * Whether the start and the end of a BITCOUNT range are both negative, with the start after the
- * end. Such a range is empty, even if clamping to the value's length would turn both into position
- * 0.
- */
-function isBackwards(args: Arguments): boolean {
-  const [first, last] = [integerArgument(args, 2), integerArgument(args, 3)]
-  return first < 0 && last < 0 && first > last
+  prepareRange(args, operation, StringQuery.CountBits, 2)
 }
 
 function prepareBitPos(args: Arguments, operation: Operation): void {
   const bit = integerArgument(args, 2)
   if (bit !== 0 && bit !== 1) throw new ReplyError('ERR The bit argument must be 1 or 0.')
-  checkRange(args, 3)
-  readValue(args, operation)
+  prepareRange(args, operation, bit === 0 ? StringQuery.FindZero : StringQuery.FindOne, 3)
 }
 
-function replyBitPos(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {
-  const bit = Number(integerArgument(args, 2))
-  if (outcome.entry === null) {
-    reply.integer(bit === 0 ? 0 : -1)
-    return
-  }
-  const value = bytesOf(outcome)
-  const { start, end } = rangeOf(args, 3, value.length)
-  const position = findBit(value, bit, start, end)
-  // If BITPOS looks for a 0 bit and no end is given, treat the value as padded with zeros, as Redis
-  // does. A value of only 1 bits then gives the position just after its end.
-  const isOpen = bit === 0 && args.count < 5 && start < end
-  reply.integer(position === -1 && isOpen ? end : position)
+function replyBitPos(reply: ReplyWriter, { existed, count }: Outcome, args: Arguments): void {
+  reply.integer(!existed && integerArgument(args, 2) === 0 ? 0 : count - 1)
 }
 
-function findBit(value: Buffer, bit: number, start: number, end: number): number {
-  const other = bit === 0 ? 0xff : 0
-  for (let at = start; at < end; ) {
-    if (at % 8 === 0 && value[at / 8] === other) at += 8
-    else if (bitAt(value, at) === bit) return at
-    else at++
-  }
-  return -1
-}
-
+const OPERATORS = ['AND', 'OR', 'XOR', 'NOT'] as const
 const SOURCES_AT = 3
 
 /** BITOP. A missing key is an empty value, and shorter values are padded with zeros. */
 function runBitOp(args: Arguments, execute: Execute, reply: ReplyWriter): void {
-  const isNot = args.is(1, 'NOT')
-  const combine = args.is(1, 'AND') ? and : args.is(1, 'OR') ? or : args.is(1, 'XOR') ? xor : null
-  if (combine === null && !isNot) throw new ReplyError(SYNTAX_ERROR)
-  if (isNot && args.count > SOURCES_AT + 1)
+  const operator = OPERATORS.find((name) => args.is(1, name))
+  if (operator === undefined) throw new ReplyError(SYNTAX_ERROR)
+  if (operator === 'NOT' && args.count > SOURCES_AT + 1)
     throw new ReplyError('ERR BITOP NOT must be called with a single source key.')
-  const values: Buffer[] = []
+  let result: Buffer = NO_BYTES
   for (let i = SOURCES_AT; i < args.count; i++) {
-    values.push(Buffer.from(bytesOf(execute(on(new Operation(), Op.Get, args, i)))))
-  }
-  const result = Buffer.alloc(Math.max(...values.map(({ length }) => length)))
-  for (let i = 0; i < result.length; i++) {
-    const bytes = values.map((value) => value[i] ?? 0)
-    result[i] = combine === null ? ~(bytes[0] as number) : bytes.reduce(combine)
+    const value = bytesOf(execute(on(new Operation(), Op.Get, args, i)))
+    if (value.length > result.length) result = Buffer.concat([result], value.length)
+    if (i === SOURCES_AT) result.set(value)
+    if (i > SOURCES_AT || operator === 'NOT') combine(operator, result, value)
   }
   const write = on(new Operation(), result.length === 0 ? Op.Delete : Op.Set, args, 2)
   execute(write.setValue(result))
   reply.integer(result.length)
 }
 
-const and = (a: number, b: number): number => a & b
-const or = (a: number, b: number): number => a | b
-const xor = (a: number, b: number): number => a ^ b
+function combine(operator: (typeof OPERATORS)[number], result: Buffer, value: Buffer): void {
+  const { length } = value
+  if (operator === 'NOT') for (let i = 0; i < length; i++) result[i] = ~(value[i] as number)
+  else if (operator === 'OR') for (let i = 0; i < length; i++) (result[i] as number) |= value[i] as number
+  else if (operator === 'XOR') for (let i = 0; i < length; i++) (result[i] as number) ^= value[i] as number
+  else {
+    for (let i = 0; i < length; i++) (result[i] as number) &= value[i] as number
+    result.fill(0, length)
+  }
+}
 
 export const BIT_COMMANDS: readonly CommandRow[] = [
   {
@@ -271,7 +207,7 @@ export const BIT_COMMANDS: readonly CommandRow[] = [
     group: 'bitmap',
     summary: 'Sets or clears a bit of a value. Returns the old bit.',
     since: '2.2.0',
-    complexity: 'O(N) with the length of the value.',
+    complexity: 'O(1), amortized.',
     syntax: 'key offset value',
     action: { kind: 'one', prepare: prepareSetBit, writeReply: replySetBit },
   },
@@ -285,15 +221,7 @@ export const BIT_COMMANDS: readonly CommandRow[] = [
     since: '2.2.0',
     complexity: 'O(1)',
     syntax: 'key offset',
-    action: {
-      kind: 'one',
-      prepare: (args, operation) => {
-        offsetArgument(args, 2)
-        readValue(args, operation)
-      },
-      needsArguments: () => true,
-      writeReply: (reply, outcome, args) => reply.integer(bitAt(bytesOf(outcome), offsetArgument(args, 2))),
-    },
+    action: { kind: 'one', prepare: prepareGetBit, writeReply: replyCount },
   },
   {
     name: 'BITCOUNT',
@@ -305,7 +233,7 @@ export const BIT_COMMANDS: readonly CommandRow[] = [
     since: '2.6.0',
     complexity: 'O(N) with the length of the range.',
     syntax: 'key [start end [BYTE | BIT]]',
-    action: { kind: 'one', prepare: prepareBitCount, needsArguments: () => true, writeReply: replyBitCount },
+    action: { kind: 'one', prepare: prepareBitCount, writeReply: replyCount },
   },
   {
     name: 'BITPOS',
@@ -340,14 +268,10 @@ export const BIT_COMMANDS: readonly CommandRow[] = [
     group: 'bitmap',
     summary: 'Reads, sets and increments integers of 1 to 64 bits at any bit position of a value, atomically.',
     since: '3.2.0',
-    complexity: 'O(N) with the length of the value and the number of integers.',
+    complexity: 'O(N) with the number of integers.',
     syntax:
       'key [GET type offset | [OVERFLOW WRAP | SAT | FAIL] SET type offset value | [OVERFLOW WRAP | SAT | FAIL] INCRBY type offset increment ...]',
-    action: {
-      kind: 'one',
-      prepare: prepareBitField,
-      writeReply: (reply, outcome) => writeResults(reply, bytesOf(outcome)),
-    },
+    action: { kind: 'one', prepare: prepareBitField, writeReply: replyFields },
   },
   {
     name: 'BITFIELD_RO',
@@ -359,16 +283,6 @@ export const BIT_COMMANDS: readonly CommandRow[] = [
     since: '6.0.0',
     complexity: 'O(N) with the number of integers.',
     syntax: 'key [GET type offset [GET type offset ...]]',
-    action: {
-      kind: 'one',
-      prepare: prepareReadOnlyBitField,
-      needsArguments: () => true,
-      writeReply: (reply, outcome, args) => {
-        writeResults(
-          reply,
-          Buffer.from(accessFields(encodeFieldAccesses(fieldAccesses(args)), bytesOf(outcome)).results),
-        )
-      },
-    },
+    action: { kind: 'one', prepare: prepareReadOnlyBitField, writeReply: replyFields },
   },
 ]

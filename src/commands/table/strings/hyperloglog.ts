@@ -1,50 +1,33 @@
 /**
- * Commands on HyperLogLogs, which are strings: see `rdb/hyperloglog.ts`. PFCOUNT computes its
+ * Commands on HyperLogLogs, which are strings: see `model/hyperloglog.ts`. PFCOUNT computes its
  * estimate each time. Redis caches the estimate in the value, but here that would turn each read
  * into a write.
  */
 import type { Execute } from '../../../cache/cache.ts'
 import { ExpiryMode, Flag, Op, Operation } from '../../../cache/operation.ts'
-import { MalformedError } from '../../../lib/bytes.ts'
+import { HyperLogLog, hashElements } from '../../../model/hyperloglog.ts'
 import { EventCode } from '../../../model/key-event.ts'
-import { HyperLogLog, isHyperLogLog } from '../../../rdb/hyperloglog.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError } from '../../reply-error.ts'
-import { ALL_KEYS, ONE_KEY, on, reads, writes } from '../builders.ts'
+import { ALL_KEYS, ONE_KEY, on, reads, replyWritten, writes } from '../builders.ts'
 import type { AtomicCommand, CommandRow } from '../command.ts'
+import { failureText } from '../failure-reply.ts'
 
-/** Adds the value of the key in argument `i` to `union`. Returns whether the key exists. */
-function mergeKey(union: HyperLogLog, args: Arguments, execute: Execute, i: number): boolean {
-  const value = execute(on(new Operation(), Op.Get, args, i)).entry?.valueBytes()
-  if (value === undefined) return false
-  if (!isHyperLogLog(value)) throw new ReplyError('WRONGTYPE Key is not a valid HyperLogLog string value.')
-  try {
-    union.merge(value)
-  } catch (error) {
-    throw error instanceof MalformedError ? new ReplyError('INVALIDOBJ Corrupted HLL object detected') : error
-  }
-  return true
-}
+const union = new HyperLogLog()
 
+/** The result is valid until the next call. */
 function unionOfKeys(args: Arguments, execute: Execute): HyperLogLog {
-  const union = new HyperLogLog()
-  for (let i = 1; i < args.count; i++) mergeKey(union, args, execute, i)
+  union.clear()
+  for (let i = 1; i < args.count; i++) {
+    const { entry } = execute(on(new Operation(), Op.Get, args, i))
+    const error = entry === null ? null : union.merge(entry.valueBytes())
+    if (error !== null) throw new ReplyError(failureText(error, Op.Get))
+  }
   return union
 }
 
-function store(registers: HyperLogLog, args: Arguments, execute: Execute): void {
-  const operation = on(new Operation(), Op.Set, args, 1).setValue(registers.encode()).setExpiry(ExpiryMode.Keep)
-  operation.flags = Flag.KeepTags
-  operation.event = EventCode.HyperLogLogAdd
-  execute(operation)
-}
-
-const add: AtomicCommand['run'] = (args, execute, reply) => {
-  const registers = new HyperLogLog()
-  let hasChanged = !mergeKey(registers, args, execute, 1)
-  for (let i = 2; i < args.count; i++) if (registers.add(args.bytes(i))) hasChanged = true
-  if (hasChanged) store(registers, args, execute)
-  reply.integer(hasChanged ? 1 : 0)
+function prepareAdd(args: Arguments, operation: Operation): void {
+  on(operation, Op.HyperLogLogAdd, args, 1).setValue(hashElements(args.count - 2, (i) => args.bytes(i + 2)))
 }
 
 const count: AtomicCommand['run'] = (args, execute, reply) => {
@@ -54,7 +37,11 @@ const count: AtomicCommand['run'] = (args, execute, reply) => {
 }
 
 const merge: AtomicCommand['run'] = (args, execute, reply) => {
-  store(unionOfKeys(args, execute), args, execute)
+  const value = unionOfKeys(args, execute).encode()
+  const operation = on(new Operation(), Op.Set, args, 1).setValue(value).setExpiry(ExpiryMode.Keep)
+  operation.flags = Flag.KeepTags
+  operation.event = EventCode.HyperLogLogAdd
+  execute(operation)
   reply.ok()
 }
 
@@ -69,7 +56,7 @@ export const HYPERLOGLOG_COMMANDS: readonly CommandRow[] = [
     since: '2.8.9',
     complexity: 'O(N) with the number of elements.',
     syntax: 'key [element [element ...]]',
-    action: { kind: 'atomic', run: add },
+    action: { kind: 'one', prepare: prepareAdd, writeReply: replyWritten },
   },
   {
     name: 'PFCOUNT',

@@ -1,13 +1,12 @@
 /**
  * Commands on a part of a value.
  */
-import { Op, type Operation, type Outcome } from '../../../cache/operation.ts'
-import { NO_BYTES } from '../../../lib/bytes.ts'
+import { Op, type Operation } from '../../../cache/operation.ts'
+import { rangeQuery, StringQuery } from '../../../model/string-query.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError } from '../../reply-error.ts'
-import type { ReplyWriter } from '../../reply-writer.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
-import { ONE_KEY, on, reads, replyLength, withValue, writes } from '../builders.ts'
+import { ONE_KEY, on, reads, replyLength, replyValue, withValue, writes } from '../builders.ts'
 import type { CommandRow, OneOperation } from '../command.ts'
 import { STRING_TOO_LONG } from '../failure-reply.ts'
 
@@ -32,28 +31,11 @@ function prepareSetRange(args: Arguments, operation: Operation): void {
 }
 
 function prepareGetRange(args: Arguments, operation: Operation): void {
-  integerArgument(args, 2)
-  integerArgument(args, 3)
-  on(operation, Op.Get, args, 1)
+  const query = rangeQuery(StringQuery.Bytes, integerArgument(args, 2), integerArgument(args, 3), 8)
+  on(operation, Op.ReadString, args, 1).setValue(query)
 }
 
-function replyGetRange(reply: ReplyWriter, { entry }: Outcome, args: Arguments): void {
-  const first = integerArgument(args, 2)
-  const last = integerArgument(args, 3)
-  const length = entry === null ? 0 : entry.valueEnd - entry.valueStart
-  const from = Math.max(0, first < 0 ? length + Number(first) : Number(first))
-  const to = Math.min(length - 1, Math.max(0, last < 0 ? length + Number(last) : Number(last)))
-  const backwards = first < 0 && last < 0 && first > last
-  if (entry === null || backwards || from > to) reply.bulk(NO_BYTES)
-  else reply.bulk(entry.value, entry.valueStart + from, entry.valueStart + to + 1)
-}
-
-const GET_RANGE: OneOperation = {
-  kind: 'one',
-  prepare: prepareGetRange,
-  needsArguments: () => true,
-  writeReply: replyGetRange,
-}
+const GET_RANGE: OneOperation = { kind: 'one', prepare: prepareGetRange, writeReply: replyValue }
 
 export const RANGE_COMMANDS: readonly CommandRow[] = [
   {
@@ -64,7 +46,7 @@ export const RANGE_COMMANDS: readonly CommandRow[] = [
     group: 'string',
     summary: 'Appends to a value. Returns the new length.',
     since: '2.0.0',
-    complexity: 'O(N) with the length of the result.',
+    complexity: 'O(N) with the number of written bytes, amortized.',
     syntax: 'key value',
     action: {
       kind: 'one',
@@ -80,7 +62,7 @@ export const RANGE_COMMANDS: readonly CommandRow[] = [
     group: 'string',
     summary: 'Overwrites part of a value from an offset. Gaps are filled with zero bytes. Returns the new length.',
     since: '2.2.0',
-    complexity: 'O(N) with the length of the result.',
+    complexity: 'O(N) with the number of written bytes, amortized.',
     syntax: 'key offset value',
     action: { kind: 'one', prepare: prepareSetRange, writeReply: replyLength },
   },

@@ -10,7 +10,8 @@
  * The stored estimate is little-endian, and outdated if its highest bit is set. The estimator is
  * that of O. Ertl, "New cardinality estimation algorithms for HyperLogLog sketches", 2017.
  */
-import { MalformedError } from '../lib/bytes.ts'
+import type { ErrorCode } from './errors.ts'
+import type { PatchWriter } from './patch.ts'
 
 const MAGIC = 'HYLL'
 const ENCODING_AT = 4
@@ -40,8 +41,27 @@ const MAX_SHORT_RUN = 64
 const LONG_ZEROS = 0x40
 const VALUES = 0x80
 
+/** A hashed element: u16 index of its register | u8 rank. */
+const HASHED_BYTES = 3
+/** The patch for more elements than this would be longer than the whole value. */
+const MAX_PATCHED_ELEMENTS = 1024
+
+/** Hashes `count` elements for `HyperLogLog.add`. O(total length of the elements). */
+export function hashElements(count: number, elementAt: (i: number) => Buffer): Buffer {
+  const hashed = Buffer.allocUnsafe(count * HASHED_BYTES)
+  for (let i = 0; i < count; i++) {
+    const hash = murmurHash64A(elementAt(i))
+    const rest = (hash >> BigInt(INDEX_BITS)) | (1n << BigInt(RANK_BITS))
+    // The low bits of the hash select the register. The value for the register is the number of
+    // trailing zero bits in the rest of the hash, plus one.
+    const at = hashed.writeUInt16BE(Number(hash & BigInt(REGISTERS - 1)), i * HASHED_BYTES)
+    hashed[at] = (rest & -rest).toString(2).length
+  }
+  return hashed
+}
+
 /** Whether a string has the header of a HyperLogLog. Its registers may still be damaged. */
-export function isHyperLogLog(value: Buffer): boolean {
+function isHyperLogLog(value: Buffer): boolean {
   if (value.length < HEADER_BYTES || value.toString('latin1', 0, MAGIC.length) !== MAGIC) return false
   return value[ENCODING_AT] === SPARSE || (value[ENCODING_AT] === DENSE && value.length === DENSE_BYTES)
 }
@@ -63,33 +83,59 @@ export class HyperLogLog {
    */
   #maySparse = true
 
-  /**
-   * Merges an encoded HyperLogLog into this one, so that this one counts the union of their
-   * elements. `value` must have passed `isHyperLogLog`. Throws `MalformedError`.
-   */
-  merge(value: Buffer): void {
-    if (value[ENCODING_AT] === SPARSE) this.#mergeSparse(value)
-    else {
-      this.#maySparse = false
-      if (this.#isEmpty) value.copy(this.#dense)
-      else this.#mergeDense(value)
-    }
-    this.#isEmpty = false
+  clear(): this {
+    this.#dense.fill(0)
+    this.#isEmpty = true
+    this.#maySparse = true
+    return this
   }
 
-  /** Adds an element, and returns whether a register has changed. O(length of the element). */
-  add(element: Buffer): boolean {
-    const hash = murmurHash64A(element)
-    const rest = (hash >> BigInt(INDEX_BITS)) | (1n << BigInt(RANK_BITS))
+  /**
+   * Merges an encoded HyperLogLog into this one, so that this one counts the union of their
+   * elements. After an error, the registers are undefined.
+   */
+  merge(value: Buffer): ErrorCode | null {
+    if (!isHyperLogLog(value)) return 'NOT_A_HYPERLOGLOG'
+    const wasEmpty = this.#isEmpty
     this.#isEmpty = false
-    // The low bits of the hash select the register. The value for the register is the number of
-    // trailing zero bits in the rest of the hash, plus one.
-    return this.#raise(Number(hash & BigInt(REGISTERS - 1)), (rest & -rest).toString(2).length)
+    if (value[ENCODING_AT] === SPARSE) return this.#mergeSparse(value)
+    this.#maySparse = false
+    if (wasEmpty) this.#dense.set(value)
+    else this.#mergeDense(value)
+    return null
+  }
+
+  /** Adds the result of `hashElements`, and returns the indexes of the changed registers. */
+  add(hashed: Buffer): number[] {
+    const changed: number[] = []
+    this.#isEmpty = false
+    for (let at = 0; at + HASHED_BYTES <= hashed.length; at += HASHED_BYTES) {
+      const index = hashed.readUInt16BE(at) % REGISTERS
+      if (this.#raise(index, (hashed[at + 2] as number) & 63)) changed.push(index)
+    }
+    return changed
+  }
+
+  /**
+   * Writes the patch that updates the `changed` registers in the one value that was merged. Returns
+   * false if that value must be replaced instead, because it is sparse or has too many changes.
+   */
+  writePatch(changed: readonly number[], patch: PatchWriter): boolean {
+    if (this.#maySparse || changed.length > MAX_PATCHED_ELEMENTS) return false
+    patch.begin(DENSE_BYTES).put(0, this.encode(), 0, HEADER_BYTES)
+    for (const index of changed) {
+      const at = HEADER_BYTES + ((6 * index) >>> 3)
+      patch.put(at, this.#dense, at, Math.min(at + 2, DENSE_BYTES))
+    }
+    return true
   }
 
   estimate(): number {
     const counts = new Uint32Array(64)
-    for (let i = 0; i < REGISTERS; i++) (counts[registerOf(this.#dense, i)] as number)++
+    for (let at = HEADER_BYTES; at < DENSE_BYTES; at += 3) {
+      const four = threeBytes(this.#dense, at)
+      for (let shift = 0; shift < 24; shift += 6) (counts[(four >>> shift) & 63] as number)++
+    }
     let sum = REGISTERS * tau((REGISTERS - (counts[RANK_BITS + 1] as number)) / REGISTERS)
     for (let rank = RANK_BITS; rank > 0; rank--) sum = (sum + (counts[rank] as number)) / 2
     sum += REGISTERS * sigma((counts[0] as number) / REGISTERS)
@@ -136,7 +182,7 @@ export class HyperLogLog {
     }
   }
 
-  #mergeSparse(value: Buffer): void {
+  #mergeSparse(value: Buffer): ErrorCode | null {
     let index = 0
     for (let at = HEADER_BYTES; at < value.length && index <= REGISTERS; at++) {
       const run = value[at] as number
@@ -146,7 +192,7 @@ export class HyperLogLog {
         for (let left = run & 3; left >= 0; left--, index++)
           if (index < REGISTERS) this.#raise(index, ((run >>> 2) & 31) + 1)
     }
-    if (index !== REGISTERS) throw new MalformedError('a HyperLogLog has the wrong number of registers')
+    return index === REGISTERS ? null : 'HYPERLOGLOG_DAMAGED'
   }
 
   /** Encodes the registers in the sparse format. Returns `null` if they do not fit into it. */
