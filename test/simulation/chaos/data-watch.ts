@@ -2,6 +2,7 @@
  * Checks the data of all members: in-sync copies, evictions, deleted copies, and queues. The checks
  * run when an entry is evicted or a copy is deleted, and every `LOOK_MS`.
  */
+import { crc32 } from 'node:zlib'
 import { showAsJson } from '../../../src/collections/index.ts'
 import { Entry, isCollection, NEVER } from '../../../src/model/entry.ts'
 import { ValueKind } from '../../../src/model/item.ts'
@@ -290,7 +291,7 @@ function holds({ node }: Instance, entry: Entry): boolean {
 
 /** Two copies of a hash may have its fields in another order. */
 function textOf(entry: Entry): string {
-  if (!isCollection(entry.kind)) return entry.valueBytes().toString().slice(0, 20)
+  if (!isCollection(entry.kind)) return `${entry.valueBytes().subarray(0, 20)} (CRC ${crc32(entry.valueBytes())})`
   const isHash = entry.kind === ValueKind.Hash
   const json = JSON.parse(showAsJson(entry.copy()).valueBytes().toString()) as object
   return isHash ? Object.entries(json).sort().join() : JSON.stringify(json)

@@ -93,6 +93,8 @@ export interface Plan {
   readonly scripts: boolean
   /** Clients that change lists and hashes. */
   readonly collections: boolean
+  /** Clients that change parts of strings. */
+  readonly patches: boolean
   /** Clients that keep values in their own memory. */
   readonly nearCaches: boolean
   /** Clients that compute values under leases, and clients that watch their keys. */
@@ -149,6 +151,8 @@ const PAIR_SEEDS: readonly number[] = [1, 11, 27, 57]
 const SCRIPT_SEEDS: readonly number[] = [4, 9, 17, 27]
 /** Five of 32 seeds have collections: planned, crashes and three mixed. */
 const COLLECTION_SEEDS: readonly number[] = [6, 13, 17, 18, 27]
+/** Six of 64 seeds change parts of strings, four of them with volumes. */
+const PATCH_SEEDS: readonly number[] = [13, 18, 33, 37, 43, 46]
 /** Five of 32 seeds have clients with near caches: planned, crashes and three mixed. */
 const NEAR_CACHE_SEEDS: readonly number[] = [8, 20, 21, 25, 27]
 /** Eight of 64 seeds have leases and watches: planned, two of crashes and five mixed. */
@@ -361,6 +365,7 @@ export function planOf(seed: number): Plan {
     pairs: !storage.full && PAIR_SEEDS.includes(seed % (4 * RARE)),
     scripts: SCRIPT_SEEDS.includes(seed % (2 * RARE)),
     collections: COLLECTION_SEEDS.includes(seed % (2 * RARE)),
+    patches: PATCH_SEEDS.includes(seed % (4 * RARE)),
     nearCaches: NEAR_CACHE_SEEDS.includes(seed % (2 * RARE)),
     leasedFills: LEASED_FILL_SEEDS.includes(seed % (4 * RARE)),
     disks: DISK_SEEDS.includes(seed % (4 * RARE)),

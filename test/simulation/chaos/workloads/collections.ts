@@ -2,12 +2,21 @@
  * Collections: clients that change lists and hashes with `ack=replica`. Each run appends its number
  * to a list, or sets a field of its own in a hash, and some delete a field again. So each number
  * must be there exactly once, or not at all.
+ *
+ * Strings are used in the same way: a run appends its number to a log, or increments a byte of its
+ * own among counters.
  */
-import { AckMode, Op, Operation, type Outcome } from '../../../../src/cache/operation.ts'
-import { HashCommand, ListCommand, putString, StringReader, stringBytes } from '../../../../src/collections/index.ts'
+
+import { AckMode, Op, type Operation } from '../../../../src/cache/operation.ts'
+import { HashCommand, ListCommand, StringReader, writeString } from '../../../../src/collections/index.ts'
+import { ByteWriter, NO_BYTES } from '../../../../src/lib/bytes.ts'
 import { SeededRandom } from '../../../../src/lib/random.ts'
+import { encodeFieldAccesses, FieldAction, Overflow } from '../../../../src/model/bit-field.ts'
+import { MIN_DELTA_BYTES } from '../../../../src/model/delta.ts'
 import type { CacheError } from '../../../../src/model/errors.ts'
+import { OPEN_END, rangeQuery, StringQuery } from '../../../../src/model/string-query.ts'
 import type { Cluster } from '../../../support/cluster.ts'
+import { operationOf } from '../../../support/operations.ts'
 import type { Exemptions } from '../exemptions.ts'
 import { mayRefuse, type Plan } from '../plan.ts'
 import type { Span } from '../timeline.ts'
@@ -17,8 +26,10 @@ import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'
 
 const LISTS = ['list-0', 'list-1']
 const HASHES = ['hash-0', 'hash-1']
+const LOG = 'log'
+const COUNTERS = 'counters'
 /** So large that replicas soon get changes instead of whole values. */
-const VALUE = Buffer.alloc(60, 'v')
+const VALUE = 'v'.repeat(60)
 
 type Fate = 'acknowledged' | 'refused' | 'unknown'
 
@@ -33,7 +44,7 @@ interface Run {
 
 interface Answer {
   readonly error: CacheError | null
-  readonly strings: readonly (string | null)[]
+  readonly value: Buffer
 }
 
 interface CollectionsParts {
@@ -48,6 +59,7 @@ export class Collections {
   readonly #parts: CollectionsParts
   readonly #random: SeededRandom
   readonly #loop: ClientLoop
+  readonly #keys: readonly string[]
   /** The index is the number of the run. */
   readonly #runs: Run[] = []
 
@@ -55,12 +67,13 @@ export class Collections {
     this.#cluster = cluster
     this.#plan = plan
     this.#parts = parts
+    this.#keys = [...(plan.collections ? [...LISTS, ...HASHES] : []), ...(plan.patches ? [LOG, COUNTERS] : [])]
     this.#random = new SeededRandom(plan.seed ^ 0xc0_11ec)
     this.#loop = new ClientLoop(cluster, this.#random, () => this.#next())
   }
 
   start(): void {
-    if (this.#plan.collections) this.#loop.start()
+    if (this.#keys.length > 0) this.#loop.start()
   }
 
   stop(): void {
@@ -73,34 +86,20 @@ export class Collections {
 
   /** At rest. */
   judge(): void {
-    if (!this.#plan.collections) return
-    for (const key of LISTS)
-      this.#read(key, ListCommand.Range, [Buffer.from('0'), Buffer.from('-1')], (found, seen) => {
-        for (const [number, run] of this.#runs.entries())
-          if (run.key === key) this.#judgeRun(number, run, found.filter((one) => one === String(number)).length, seen)
-      })
-    for (const key of HASHES) {
+    if (this.#keys.length === 0) return
+    for (const key of this.#keys) {
       const numbers = [...this.#runs.keys()].filter((number) => this.#runs[number]?.key === key)
-      const fields = numbers.map((number) => Buffer.from(String(number)))
-      this.#read(key, HashCommand.Get, fields, (found, seen) => {
+      this.#ask(readOf(key, numbers), 'all', (answer, seen) => {
+        if (answer === null || answer.error !== null) {
+          this.#parts.verdict.broken('members converge', `${key} cannot be read at rest: ${answer?.error?.message}`)
+          return
+        }
+        const counts = countsOf(key, numbers, answer.value)
         for (const [i, number] of numbers.entries())
-          this.#judgeRun(number, this.#runs[number] as Run, found[i] === null ? 0 : 1, seen)
+          this.#judgeRun(number, this.#runs[number] as Run, counts[i] as number, seen)
       })
     }
     this.#cluster.runUntil(() => this.idle, 2 * TIMEOUT_MS, 'the collections to be read')
-  }
-
-  #read(
-    key: string,
-    code: number,
-    strings: readonly Buffer[],
-    judge: (found: readonly (string | null)[], seen: Span) => void,
-  ): void {
-    this.#ask(Op.ReadCollection, key, code, strings, (answer, span) => {
-      if (answer === null || answer.error !== null)
-        this.#parts.verdict.broken('members converge', `${key} cannot be read at rest: ${answer?.error?.message}`)
-      else judge(answer.strings, span)
-    })
   }
 
   #judgeRun(number: number, { key, fate, deleted, span }: Run, count: number, seen: Span): void {
@@ -123,33 +122,29 @@ export class Collections {
     if (own >= 0 && this.#random.next() < 0.2) {
       const run = this.#runs[own] as Run
       run.deleted = 'unknown'
-      this.#write(run.key, HashCommand.Delete, [Buffer.from(String(own))], (fate, span) => {
+      this.#write(commandOf(Op.WriteCollection, run.key, HashCommand.Delete, [own]), own, (fate, span) => {
         if (fate === 'acknowledged') run.span = span
         run.deleted = fate === 'refused' ? null : fate
       })
       return
     }
-    const keys = [...LISTS, ...HASHES]
+    const keys = this.#keys
     const run: Run = {
       key: keys[Math.floor(this.#random.next() * keys.length)] as string,
       fate: 'unknown',
       deleted: null,
       span: { fromMs: 0, toMs: 0 },
     }
-    const number = Buffer.from(String(this.#runs.push(run) - 1))
-    const isList = LISTS.includes(run.key)
-    this.#write(
-      run.key,
-      isList ? ListCommand.PushRight : HashCommand.Set,
-      isList ? [number] : [number, VALUE],
-      (fate, span) => {
-        Object.assign(run, { fate, span })
-      },
-    )
+    const number = this.#runs.push(run) - 1
+    this.#write(writeOf(run.key, number), number, (fate, span) => {
+      Object.assign(run, { fate, span })
+    })
   }
 
-  #write(key: string, code: number, strings: readonly Buffer[], done: (fate: Fate, span: Span) => void): void {
-    this.#ask(Op.WriteCollection, key, code, strings, (answer, span) => {
+  #write(operation: Operation, number: number, done: (fate: Fate, span: Span) => void): void {
+    const key = operation.keyBytes().toString()
+    operation.ack = AckMode.Replica
+    this.#ask(operation, number, (answer, span) => {
       const error = answer?.error
       const fate = error === null ? 'acknowledged' : error?.row.touched === 'no' ? 'refused' : 'unknown'
       done(fate, span)
@@ -158,33 +153,21 @@ export class Collections {
       if (this.#plan.strict.flawless && fate !== 'acknowledged' && !isAlone && !mayRefuse(this.#plan, error?.code))
         this.#parts.verdict.broken(
           'planned changes lose nothing',
-          `${strings[0]} in ${key}: ${error?.message ?? 'no response'}`,
+          `${number} in ${key}: ${error?.message ?? 'no response'}`,
         )
     })
   }
 
   /** `done` gets `null` if no response arrived in time. */
-  #ask(
-    operationCode: Op,
-    key: string,
-    code: number,
-    strings: readonly Buffer[],
-    done: (answer: Answer | null, span: Span) => void,
-  ): void {
-    const command = Buffer.alloc(1 + strings.reduce((sum, { length }) => sum + stringBytes(length), 0), code)
-    let at = 1
-    for (const string of strings) at = putString(command, at, string, 0, string.length)
+  #ask(operation: Operation, what: number | 'all', done: (answer: Answer | null, span: Span) => void): void {
     this.#loop.ask<Answer>(
-      (instance, respond) => {
-        const operation = new Operation().reset(operationCode).setKey(Buffer.from(key)).setValue(command)
-        if (operationCode === Op.WriteCollection) operation.ack = AckMode.Replica
-        instance.node.cache.execute(operation, (error, outcome) =>
-          respond({ error, strings: outcome === null ? [] : stringsOf(outcome) }),
-        )
-      },
+      (instance, respond) =>
+        instance.node.cache.execute(operation.copy(), (error, outcome) =>
+          respond({ error, value: Buffer.from(outcome?.entry?.valueBytes() ?? NO_BYTES) }),
+        ),
       (instance, answer, span) => {
         this.#parts.trace.effect(
-          `${instance?.name} answers ${strings[0]} in ${key} with ${answer?.error?.code ?? answer?.strings.length}`,
+          `${instance?.name} answers ${what} in ${operation.keyBytes()} with ${answer?.error?.code ?? answer?.value.length}`,
         )
         // Nothing was sent if no member is ready.
         if (instance !== null) done(answer, span)
@@ -193,8 +176,36 @@ export class Collections {
   }
 }
 
-function stringsOf({ entry }: Outcome): (string | null)[] {
-  const reader = entry === null ? new StringReader() : new StringReader(entry.value, entry.valueStart, entry.valueEnd)
+function commandOf(op: Op, key: string, code: number, args: readonly (string | number)[]): Operation {
+  const command = new ByteWriter().u8(code)
+  for (const arg of args) writeString(command, Buffer.from(String(arg)))
+  return operationOf(op, key, command.view())
+}
+
+function writeOf(key: string, number: number): Operation {
+  if (LISTS.includes(key)) return commandOf(Op.WriteCollection, key, ListCommand.PushRight, [number])
+  if (HASHES.includes(key)) return commandOf(Op.WriteCollection, key, HashCommand.Set, [number, VALUE])
+  if (key === LOG) return operationOf(Op.Append, key, `${number},${VALUE},`)
+  const field = { signed: false, width: 8, offset: 8 * (MIN_DELTA_BYTES + number), overflow: Overflow.Wrap }
+  return operationOf(Op.BitField, key, encodeFieldAccesses([{ ...field, action: FieldAction.Add, value: 1n }]))
+}
+
+function readOf(key: string, numbers: readonly number[]): Operation {
+  if (LISTS.includes(key)) return commandOf(Op.ReadCollection, key, ListCommand.Range, [0, -1])
+  if (HASHES.includes(key)) return commandOf(Op.ReadCollection, key, HashCommand.Get, numbers)
+  return operationOf(Op.ReadString, key, rangeQuery(StringQuery.Bytes, 0, OPEN_END, 8))
+}
+
+/** How often each of the numbers is in the result of `readOf`. */
+function countsOf(key: string, numbers: readonly number[], result: Buffer): number[] {
+  if (key === COUNTERS) return numbers.map((number) => result[MIN_DELTA_BYTES + number] ?? 0)
+  const found = key === LOG ? result.toString().split(',') : stringsOf(result)
+  if (HASHES.includes(key)) return numbers.map((_, i) => (found[i] === null ? 0 : 1))
+  return numbers.map((number) => found.filter((one) => one === String(number)).length)
+}
+
+function stringsOf(result: Buffer): (string | null)[] {
+  const reader = new StringReader(result)
   const strings: (string | null)[] = []
   while (reader.hasMore) {
     const { buffer, isNull, start, end } = reader.next()
