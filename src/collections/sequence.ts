@@ -77,12 +77,17 @@ export class Sequence {
     return this.#collection.isLarge ? this.total : this.#collection.smallItems
   }
 
-  /** The number of items before the cursor. O(leaves). */
+  /** The number of items before the cursor. O(leaves to the nearer end). */
   get index(): number {
     let index = this.#rank
     if (this.#leaf === 0) return index
     const { buffer } = this.#collection
     const end = this.#entryAt(this.#leaf)
+    if (2 * this.#leaf > this.#leaves) {
+      for (let entry = this.#entryAt(this.#leaves - 1); entry <= end; entry += ENTRY_BYTES)
+        index -= uint32At(buffer, entry + ITEMS)
+      return this.length + index
+    }
     for (let entry = this.#entryAt(0); entry > end; entry -= ENTRY_BYTES) index += uint32At(buffer, entry + ITEMS)
     return index
   }
@@ -136,12 +141,20 @@ export class Sequence {
 
   /**
    * Moves the cursor to the item at `index`. If there is none, moves it to the end and returns
-   * false. O(leaves).
+   * false. O(leaves to the nearer end).
    */
   seek(index: number): boolean {
+    let before = 0
     this.#leaf = 0
     this.#rank = 0
-    return this.advance(index)
+    if (this.#leaves > 1 && 2 * index > this.length) {
+      const { buffer } = this.#collection
+      this.#leaf = this.#leaves - 1
+      before = this.length - this.#itemsOf(this.#leaf)
+      for (let entry = this.#entryAt(this.#leaf - 1); before > index; this.#leaf--, entry += ENTRY_BYTES)
+        before -= uint32At(buffer, entry + ITEMS)
+    }
+    return this.advance(index - before)
   }
 
   /** Moves the cursor forward by `items`. If it reaches the end, returns false. O(leaves). */
