@@ -188,6 +188,8 @@ try {
     if (chosen.length === 0) continue
     for (const target of [valkey, primary])
       for (const size of [1, ...SIZES]) await replicate(target, ['DEL K', ...fill(size), `RENAME K K:${size}`])
+    // V8 first optimizes the code that the cases of this type share.
+    for (const target of [primary, forwarder, primary, forwarder]) await measure(target, chosen[0] as string)
     for (const text of chosen) {
       // Valkey lacks some of the commands.
       const rival = await measure(valkey, text).catch((error) =>
