@@ -38,12 +38,14 @@ const { values, tokens } = parseArgs({
     nodes: { type: 'string', default: '3' },
     'base-port': { type: 'string', default: String(DEFAULT_PORTS.http) },
     'data-dir': { type: 'string' },
+    profile: { type: 'string' },
   },
 })
 if (values['help'] === true) {
   console.log(`Usage: npm run cluster -- [options]
 
   --nodes N        number of nodes (default: 3)
+  --profile NAME   cache (default), read-heavy or store
   --base-port P    HTTP port of the first node; the other ports follow within ${BLOCK_PORTS} (default: ${DEFAULT_PORTS.http},
                    with the usual port of each protocol)
   --data-dir DIR   each node keeps its entries in a folder of DIR; empty: memory only (default: data/N-nodes)
@@ -61,8 +63,14 @@ const passedOn = tokens.flatMap((token) => {
 })
 
 const HOST = '127.0.0.1'
-/** Each size has its own folder, because a smaller cluster would wait for the other members. */
-const DATA_DIR = values['data-dir'] ?? process.env['JACKDAW_DATA_DIR'] ?? `data/${values.nodes}-nodes`
+/**
+ * Each size and profile has its own folder. A smaller cluster would wait for the other members, and
+ * a store cannot read the sharded data of a cache.
+ */
+const DATA_DIR =
+  values['data-dir'] ??
+  process.env['JACKDAW_DATA_DIR'] ??
+  `data/${values.nodes}-nodes${values.profile ? `-${values.profile}` : ''}`
 const names = Array.from({ length: nodes }, (_, i) => `jackdaw-${i}`)
 const seeds = names.map((name, i) => `${name}=${HOST}:${firstPort('gossip') + i}`).join(',')
 const children = names.map(startNode)

@@ -50,6 +50,8 @@ export interface AccessControlOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly protectedMode?: boolean
+  /** Lower-case host names for `servesBrowsersAt`. A leading `*` matches any text. */
+  readonly allowedHosts?: readonly string[]
   /** Reads the configured users from their file again. Called by `reload`. */
   readonly read?: (() => Promise<readonly User[]>) | undefined
 }
@@ -74,13 +76,14 @@ export class AccessControl {
    */
   readonly #nobody: User
   readonly #protectedMode: boolean
+  readonly #allowedHosts: readonly string[]
   #users: ReadonlyMap<string, User>
   #configured = false
   #version = 0
   readonly #listeners: (() => void)[] = []
   readonly #read: AccessControlOptions['read']
 
-  constructor({ commands, clock, logger, protectedMode = false, read }: AccessControlOptions) {
+  constructor({ commands, clock, logger, protectedMode = false, allowedHosts = [], read }: AccessControlOptions) {
     this.commands = commands
     this.#read = read
     this.log = new AuditLog(clock, logger)
@@ -89,6 +92,7 @@ export class AccessControl {
     this.#remoteUser = parseUsers(`${ALL_RIGHTS} -@admin ${READING} +${CONFIG_SET}`, commands)[0] as User
     this.#nobody = parseUsers(`user nobody #${'0'.repeat(64)}`, commands)[0] as User
     this.#protectedMode = protectedMode
+    this.#allowedHosts = allowedHosts
     this.#users = new Map([[DEFAULT_USER, this.#everybody]])
   }
 
@@ -108,6 +112,16 @@ export class AccessControl {
    */
   get isProtected(): boolean {
     return this.#protectedMode && !this.#configured
+  }
+
+  /**
+   * Whether browsers may use this member under a lower-case host name. If every client must log in,
+   * any name is safe, because a browser sends credentials only to the name that they were given
+   * for.
+   */
+  servesBrowsersAt(name: string): boolean {
+    if (this.anonymous(true) === null) return true
+    return this.#allowedHosts.some((host) => (host.startsWith('*') ? name.endsWith(host.slice(1)) : name === host))
   }
 
   /** The error message for a client that has not logged in and may not stay anonymous. */

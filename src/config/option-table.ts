@@ -9,6 +9,7 @@ import { isIPv4 } from 'node:net'
 import { EVICTION_POLICIES, type EvictionPolicy } from '../lib/eviction-policies.ts'
 import type { Password, SecretKeys } from '../lib/secret-keys.ts'
 import type { Machine } from './machine.ts'
+import { PROFILES, type Profile } from './profiles.ts'
 import {
   type ChoiceType,
   type IntegerType,
@@ -28,11 +29,13 @@ export type TlsMode = 'off' | 'allow' | 'require'
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent'
 
 export interface Options {
+  readonly profile: Profile
   readonly name: string
   readonly clusterId: string
   readonly host: string
   readonly advertiseHost: string
   readonly advertiseDomain: string | null
+  readonly protocols: string
   readonly httpPort: number
   readonly respPort: number
   readonly clusterPort: number
@@ -91,6 +94,7 @@ export interface Options {
   readonly passwordFile: string | null
   readonly password: Password | null
   readonly protectedMode: 'on' | 'off'
+  readonly allowedHosts: string
   readonly logLevel: LogLevel
   readonly slowRequestMs: number
   readonly debugCommands: 'off' | 'on'
@@ -205,6 +209,13 @@ const BYTES_PER_CLIENT = 512 * KIB
 const DEFAULT_CLIENTS = 10_000
 
 export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]> } = {
+  profile: {
+    type: { kind: 'choice', values: Object.keys(PROFILES) as Profile[] },
+    fallback: 'cache',
+    doc:
+      'Defaults for a kind of use. Each option can still be set. `cache` has the defaults of this list. ' +
+      `${describeProfile('read-heavy')} ${describeProfile('store')} A single member keeps \`ack=local\`.`,
+  },
   name: {
     type: MEMBER_NAME,
     fallback: (_, machine) => machine.hostname,
@@ -240,6 +251,15 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
       'Domain of the members. Clients are then sent to `NAME.DOMAIN` instead of an address, as certificates require: by redirects and the list of members. ' +
       'Each `name` must exist in this domain.',
   },
+  protocols: {
+    type: {
+      kind: 'text',
+      pattern: /^(?:http|resp|cluster|text|grpc)(?:,(?:http|resp|cluster|text|grpc)){0,4}$/,
+      rule: 'a comma-separated list of http, resp, cluster, text and grpc',
+    },
+    fallback: 'http,resp,cluster,text,grpc',
+    doc: 'Protocols for clients. The ports of the others stay closed. The console needs `http`, and the command line `resp`.',
+  },
   httpPort: { type: PORT, fallback: 8080, doc: 'HTTP port. 0 uses any free port.' },
   respPort: { type: PORT, fallback: 6379, doc: 'Port for Redis clients (RESP). 0 uses any free port.' },
   clusterPort: {
@@ -272,7 +292,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   memberVerify: {
     type: { kind: 'choice', values: ['on', 'off'] },
     fallback: 'on',
-    doc: 'Reject members without a member key. `off` accepts them, while you introduce the first key or certificates in a running cluster.',
+    doc: 'Reject members without a member key. `off` accepts them, while you introduce the first key or certificates in a running cluster. A member with a login but without member keys accepts members of other machines only with `off`.',
   },
   memberCertificates: {
     type: FILE,
@@ -607,6 +627,16 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
       'Serve only clients on this machine while no password is set. Web pages of other sites are refused, too. The container image turns it off, ' +
       'because all clients of a container come from other machines.',
   },
+  allowedHosts: {
+    type: {
+      kind: 'text',
+      pattern: /^(?:\*|(?:\*\.)?[a-z0-9_.-]+)?(?:,(?:\*|(?:\*\.)?[a-z0-9_.-]+))*$/,
+      rule: 'a comma-separated list of lower-case host names without a port, such as cache.example.com, *.example.com or *',
+    },
+    fallback: '',
+    fallbackText: 'none',
+    doc: 'Host names under which browsers are served while no login is required, against DNS rebinding. IP addresses and `localhost` are always allowed.',
+  },
   logLevel: {
     type: { kind: 'choice', values: ['debug', 'info', 'warn', 'error', 'silent'] },
     fallback: 'info',
@@ -648,6 +678,16 @@ export function envOf(name: keyof Options): string {
 export function databaseBits(databases: string): number {
   if (databases === 'none' || databases === 'all') return databases === 'all' ? 0xffff : 0
   return databases.split(',').reduce((bits, database) => bits | (1 << Number(database)), 0)
+}
+
+/** Whether a password or users are configured. */
+export function hasLogins({ aclFile, passwordFile, password }: Options): boolean {
+  return aclFile !== null || passwordFile !== null || password !== null
+}
+
+function describeProfile(profile: Profile): string {
+  const settings = Object.entries(PROFILES[profile]).map(([name, value]) => `\`${name}=${value}\``)
+  return `\`${profile}\` sets ${settings.join(', ')}.`
 }
 
 function tlsOf(port: string): OptionRow<TlsMode> {

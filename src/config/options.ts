@@ -2,10 +2,10 @@
  * Options: reads flags, environment variables and defaults into one frozen object, or throws an
  * error for the first invalid value.
  *
- * A flag takes precedence over a variable. An empty variable counts as not set, because manifests
- * may contain such variables. An empty flag is an error. Unknown flags are rejected. Unknown
- * variables are not, because Kubernetes injects variables with our prefix if a Service is called
- * `jackdaw`. Contradictions between options are checked last.
+ * A flag takes precedence over a variable, and both over the profile. An empty variable counts as
+ * not set, because manifests may contain such variables. An empty flag is an error. Unknown flags
+ * are rejected. Unknown variables are not, because Kubernetes injects variables with our prefix if
+ * a Service is called `jackdaw`. Contradictions between options are checked last.
  */
 import { isIPv6 } from 'node:net'
 import { parseArgs } from 'node:util'
@@ -22,6 +22,7 @@ import {
   type Options,
   type OptionValue,
 } from './option-table.ts'
+import { PROFILES } from './profiles.ts'
 import { adviceForSetting, REDIS_SETTINGS_PAGE } from './redis-settings.ts'
 import { describe, formatSize, parseValue } from './value-type.ts'
 
@@ -78,6 +79,8 @@ export function readOptions(argv: readonly string[], env: Environment, machine: 
     if (flag !== undefined) filled[name] = parseValue(row.type, flagOf(name), flag)
     else if (variable !== undefined) filled[name] = parseValue(row.type, envOf(name), variable)
   }
+  for (const [name, text] of Object.entries(profileDefaults(filled, machine)))
+    filled[name] ??= parseValue(OPTION_TABLE[name as keyof Options].type, `the profile's ${name}`, text)
   // Defaults are computed after all given options are read, and in the order of the table. So a
   // default may depend on any given option, and on the defaults of earlier rows.
   for (const name of OPTION_NAMES)
@@ -89,6 +92,13 @@ export function readOptions(argv: readonly string[], env: Environment, machine: 
   const options = Object.freeze(filled as unknown as Options)
   refuseContradictions(options, machine)
   return options
+}
+
+/** A member that is configured to run alone has no replica that could acknowledge a write. */
+function profileDefaults(given: Filled, { hostname }: Machine): Readonly<Record<string, string>> {
+  const { profile = 'cache', discovery = 'none', name = hostname, seeds = [] } = given
+  const isSingle = (discovery === 'none' || discovery === 'static') && seeds.every((seed) => seed.name === name)
+  return isSingle ? { ...PROFILES[profile], ack: 'local' } : PROFILES[profile]
 }
 
 /** Returns the default of `maxMemoryBytes` for a machine. */
@@ -266,12 +276,9 @@ function refuseDiscovery(options: Options, machine: Machine): void {
   }
 }
 
-function refuseKeys({ memberKeys, memberKeysFile, memberVerify, memberCertificates }: Options): void {
+function refuseKeys({ memberKeys, memberKeysFile, memberCertificates }: Options): void {
   if (memberKeys !== null && memberKeysFile !== null)
     throw new ConfigError('memberKeys and memberKeysFile are both given: give one of them')
-  if (memberVerify !== 'on' && memberKeys === null && memberKeysFile === null) {
-    throw new ConfigError(`memberVerify is "${memberVerify}", but there are neither memberKeys nor memberKeysFile`)
-  }
   if (memberCertificates !== null && memberKeys === null && memberKeysFile === null) {
     throw new ConfigError(
       'memberCertificates is given, but there are neither memberKeys nor memberKeysFile, which sign gossip',

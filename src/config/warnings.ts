@@ -4,7 +4,7 @@
  */
 import { isLoopback, parseAddress } from '../lib/address.ts'
 import type { Machine } from './machine.ts'
-import { ENVIRONMENT_PREFIX, envOf, flagOf, OPTION_NAMES, type Options } from './option-table.ts'
+import { ENVIRONMENT_PREFIX, envOf, flagOf, hasLogins, OPTION_NAMES, type Options } from './option-table.ts'
 import { clientsLimit, type Environment, URL_OF_SERVICE } from './options.ts'
 import { REDIS_SETTINGS_PAGE } from './redis-settings.ts'
 
@@ -63,9 +63,10 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
       `maxClients is ${maxClients}: the limit of open files, which is ${openFilesLimit}, allows no more (ulimit -n)`,
     )
   }
-  if (!isLoopback(options.host) && options.memberKeys === null && options.memberKeysFile === null) {
+  const lacksKeys = options.memberKeys === null && options.memberKeysFile === null
+  if (!isLoopback(options.host) && (options.memberVerify === 'off' || (lacksKeys && !hasLogins(options)))) {
     advice.push(
-      `ports ${options.gossipPort} and ${options.peerPort} accept every member: anybody who reaches them can read and change all keys. Start all members with the same ${envOf('memberKeys')}, which "openssl rand -base64 32" creates`,
+      `ports ${options.gossipPort} and ${options.peerPort} accept every member: anybody who reaches them can read and change all keys. Start all members with the same ${envOf('memberKeys')}, which "openssl rand -base64 32" creates, and with memberVerify=on`,
     )
   }
   if (!isLoopback(options.host) && isOpen(options)) {
@@ -83,15 +84,16 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
       'evictionPolicy is noeviction, but partition is serve: a partition, or the loss of the current copies of a slot, loses keys although none may be evicted. Set partition to refuse to wait instead',
     )
   }
+  if (options.profile === 'store' && options.ack === 'local') {
+    advice.push(
+      'profile is store, but ack is local, which is the default for a single member: no replica confirms a write, so a crash can lose the last ones',
+    )
+  }
   return advice
 }
 
 function isOpen(options: Options): boolean {
   return options.protectedMode === 'off' && !hasLogins(options)
-}
-
-function hasLogins({ aclFile, passwordFile, password }: Options): boolean {
-  return aclFile !== null || passwordFile !== null || password !== null
 }
 
 /**

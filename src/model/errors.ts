@@ -50,7 +50,7 @@ export const ERRORS = {
     'ERR',
     GRPC_PERMISSION_DENIED,
     'no',
-    'The request comes from a web page of another origin, which may only read.',
+    'The request comes from a web page of another origin, which may only read, or from a browser under a host name that is not in `allowedHosts`.',
   ),
   UNAUTHENTICATED: row(
     401,

@@ -2,7 +2,7 @@
  * Builds the banner that a member prints when it is started in a terminal. The banner shows the
  * member's URLs and example requests.
  */
-import type { Options } from '../config/index.ts'
+import { hasLogins, type Options } from '../config/index.ts'
 import { formatAddress } from '../lib/address.ts'
 import type { ProtocolPorts } from '../model/client-ports.ts'
 
@@ -25,21 +25,19 @@ export function startLines(
   const host = hostOf(options)
   const http = httpOrigin(options, ports)
   const admin = `http://${formatAddress(host, ports.admin)}`
-  const hasUsers = (options.aclFile ?? options.passwordFile ?? options.password) !== null
+  const hasUsers = hasLogins(options)
   const curl = hasUsers ? 'curl -u default' : 'curl'
   const redis = `redis-cli -h ${host} -p ${ports.resp}${options.respTls === 'require' ? ' --tls' : ''}${hasUsers ? ' --askpass' : ''}`
-  return `
-Jackdaw ${version} is listening. Ctrl-C stops it.
-
-  Console   ${http}/console
-  HTTP API  ${http}/docs
-  Metrics   ${admin}/metrics
-  Health    ${admin}/readyz
-
-Write and read the first key in another terminal:
-
-  ${curl} -d '{"greeting":"hello"}' ${http}/set
-  ${curl} ${http}/get/greeting
-  ${redis} GET greeting
-`
+  const withHttp = (...lines: string[]): string[] => (ports.http === 0 ? [] : lines)
+  const examples = [
+    ...withHttp(`  ${curl} -d '{"greeting":"hello"}' ${http}/set`, `  ${curl} ${http}/get/greeting`),
+    ...(ports.resp === 0 ? [] : [`  ${redis} ${ports.http === 0 ? 'SET greeting hello' : 'GET greeting'}`]),
+  ]
+  return [
+    `\nJackdaw ${version} is listening. Ctrl-C stops it.\n`,
+    ...withHttp(`  Console   ${http}/console`, `  HTTP API  ${http}/docs`),
+    `  Metrics   ${admin}/metrics`,
+    `  Health    ${admin}/readyz\n`,
+    ...(examples.length === 0 ? [] : ['Write and read the first key in another terminal:\n', ...examples, '']),
+  ].join('\n')
 }

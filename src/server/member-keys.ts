@@ -8,6 +8,8 @@
  */
 import { stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { hasLogins, type Options } from '../config/index.ts'
+import { isLoopback } from '../lib/address.ts'
 import { parseCertificate } from '../lib/certificate.ts'
 import type { Clock } from '../lib/clock.ts'
 import { watchFiles } from '../lib/file-watcher.ts'
@@ -39,6 +41,22 @@ export interface MemberKeysOptions {
   /** A folder with certificates that authenticate the streams, instead of the member keys. */
   readonly memberCertificates: string | null
   readonly clusterId: string
+}
+
+/**
+ * Returns the address on which the ports for members listen. Without member keys, these ports would
+ * bypass a login, so they are then open only to this machine. Throws if the member expects to be
+ * reached from other machines in that case.
+ */
+export function hostForMembers(options: Options, hasKeys: boolean): string {
+  const { advertiseHost, discovery, host, memberVerify } = options
+  if (hasKeys || memberVerify === 'off' || !hasLogins(options) || isLoopback(host)) return host
+  if (isLoopback(advertiseHost)) return advertiseHost
+  if (discovery === 'none') return '127.0.0.1'
+  throw new Error(
+    'clients need a login, but there is no member key, so anybody could join the cluster and read all keys. Start all members with the same ' +
+      'JACKDAW_MEMBER_KEYS, which "openssl rand -base64 32" creates, or accept the risk with --member-verify=off',
+  )
 }
 
 export class MemberKeys {

@@ -149,17 +149,18 @@ export class ProtocolServers {
   }
 
   /**
-   * Opens the ports of all protocol servers, and resolves with their numbers. Rejects if a port is
-   * already in use.
+   * Opens the ports of the protocols that are on, and resolves with their numbers, or 0 for the
+   * others. Rejects if a port is already in use.
    */
   async listen(): Promise<ProtocolPorts> {
     const { host, httpPort, respPort, clusterPort, textPort, grpcPort } = this.#options
+    const on = new Set(this.#options.protocols.split(','))
     return {
-      http: await this.#http.listen(host, httpPort),
-      resp: await this.#resp.listen(host, respPort),
-      cluster: await this.#resp.listenForClusterClients(host, clusterPort),
-      text: await this.#text.listen(host, textPort),
-      grpc: await this.#grpc.listen(host, grpcPort),
+      http: on.has('http') ? await this.#http.listen(host, httpPort) : 0,
+      resp: on.has('resp') ? await this.#resp.listen(host, respPort) : 0,
+      cluster: on.has('cluster') ? await this.#resp.listenForClusterClients(host, clusterPort) : 0,
+      text: on.has('text') ? await this.#text.listen(host, textPort) : 0,
+      grpc: on.has('grpc') ? await this.#grpc.listen(host, grpcPort) : 0,
     }
   }
 

@@ -28,7 +28,7 @@ import { checkCopies } from '../replication/index.ts'
 import { GrpcStreams } from '../transport/grpc.ts'
 import { httpOrigin } from './banner.ts'
 import { Gossip } from './gossip-port.ts'
-import { MemberKeys } from './member-keys.ts'
+import { hostForMembers, MemberKeys } from './member-keys.ts'
 import { describeProcess, registerMissMetrics, registerNodeMetrics, registerSizeMetrics } from './metrics/node.ts'
 import { registerPersistenceMetrics } from './metrics/persistence.ts'
 import { LATENCY_BOUNDS, requestsOf } from './metrics/protocols.ts'
@@ -263,8 +263,11 @@ export class Server {
     size.start()
     monitor.start()
     top.start()
-    const url = `${httpOrigin(options, ports)}/console`
-    logger.info({ ...ports, advertise: options.advertiseHost, version, console: url }, 'listening')
+    const url = ports.http === 0 ? 'off' : `${httpOrigin(options, ports)}/console`
+    logger.info(
+      { ...ports, advertise: options.advertiseHost, version, profile: options.profile, console: url },
+      'listening',
+    )
     return server
   }
 
@@ -362,9 +365,10 @@ interface Sockets {
 }
 
 async function openSockets(options: Options, { clock, random, logger }: ServerParts): Promise<Sockets> {
-  const { host, clusterId } = options
+  const { clusterId } = options
   const unshardedDatabases = databaseBits(options.unshardedDatabases)
   const keys = await MemberKeys.open(options, clock, logger)
+  const host = hostForMembers(options, keys.gossip.hasKeys)
   const gossip = await Gossip.open(
     { host, port: options.gossipPort, clusterId, unshardedDatabases, keys: keys.gossip },
     { clock, random, logger },

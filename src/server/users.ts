@@ -19,7 +19,8 @@ export async function openAccess(
     passwordFile,
     password,
     protectedMode,
-  }: Pick<Options, 'aclFile' | 'passwordFile' | 'password' | 'protectedMode'>,
+    allowedHosts = '',
+  }: Pick<Options, 'aclFile' | 'passwordFile' | 'password' | 'protectedMode'> & { readonly allowedHosts?: string },
   clock: Clock,
   logger: Logger,
 ): Promise<AccessControl> {
@@ -35,7 +36,14 @@ export async function openAccess(
     }
   }
   const read = path === null ? undefined : async (): Promise<readonly User[]> => parse(await readFileBounded(path))
-  const access = new AccessControl({ commands, clock, logger, protectedMode: protectedMode === 'on', read })
+  const access = new AccessControl({
+    commands,
+    clock,
+    logger,
+    protectedMode: protectedMode === 'on',
+    allowedHosts: allowedHosts.split(','),
+    read,
+  })
   if (password !== null) access.replace(parse(password.text))
   if (path === null) return access
   const file = {

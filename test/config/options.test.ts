@@ -34,6 +34,9 @@ function refusal(argv: string[], env: Environment = {}, machine: Partial<Machine
 
 test('all options have defaults', () => {
   assert.equal(read(), {
+    profile: 'cache',
+    protocols: 'http,resp,cluster,text,grpc',
+    allowedHosts: '',
     name: 'jackdaw-0',
     clusterId: 'jackdaw',
     host: '127.0.0.1',
@@ -142,13 +145,13 @@ test('member keys are read, and no message contains them', () => {
   )
 })
 
-test('keys come from one source, and memberVerify=off requires keys', () => {
+test('keys come from one source, and memberVerify=off needs none', () => {
   const keys = ['--member-keys', Buffer.alloc(16).toString('base64')]
   assert.is(
     refusal([...keys, '--member-keys-file', '/keys']),
     'memberKeys and memberKeysFile are both given: give one of them',
   )
-  assert.match(refusal(['--member-verify', 'off']), /^memberVerify is "off", but there are neither/)
+  assert.is(refusal(['--member-verify', 'off']), 'taken')
   assert.is(refusal([...keys, '--member-verify', 'off']), 'taken')
   assert.is(refusal(['--member-keys-file', '/keys', '--member-verify', 'off']), 'taken')
 })
@@ -389,6 +392,23 @@ test('`partition` is `refuse` with `noeviction`, unless it is given', () => {
   assert.is(read(['--eviction-policy=noeviction']).partition, 'refuse')
   assert.is(read(['--eviction-policy=noeviction', '--partition=serve']).partition, 'serve')
   assert.is(read(['--eviction-policy=volatile-lru']).partition, 'serve')
+})
+
+test('a profile sets defaults, which flags and variables override', () => {
+  const { replicas, ack, partition, unshardedDatabases } = read(['--profile=store', '--seeds=b=b:1', '--replicas=1'], {
+    JACKDAW_PARTITION: 'serve',
+  })
+  assert.equal([replicas, ack, partition, unshardedDatabases], [1, 'replica', 'serve', 'all'])
+  const reads = read(['--profile=read-heavy', '--max-stale-ms=0'])
+  assert.equal([reads.replicas, reads.maxStaleMs], [Number.POSITIVE_INFINITY, 0])
+})
+
+test('a store has ack=local only if it is configured for one member', () => {
+  const settings = [[], ['--seeds=jackdaw-0=a:1'], ['--discovery=dns', '--dns-name=a'], ['--ack=all']]
+  assert.equal(
+    settings.map((flags) => read(['--profile=store', ...flags]).ack),
+    ['local', 'local', 'replica', 'all'],
+  )
 })
 
 test.run()

@@ -4,9 +4,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { readOptions } from '../../src/config/options.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SecretKeys } from '../../src/lib/secret-keys.ts'
-import { MemberKeys, type MemberVerify } from '../../src/server/member-keys.ts'
+import { hostForMembers, MemberKeys, type MemberVerify } from '../../src/server/member-keys.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { until } from '../support/until.ts'
 
@@ -61,6 +62,23 @@ test('a file in a folder that does not exist is an error', async () => {
   const options = { memberKeys: null, memberKeysFile: '/there/is/none', memberVerify: 'on', ...PLAIN } as const
   const reason = await MemberKeys.open(options, new FakeClock(), SILENT).catch((error: Error) => error.message)
   assert.match(String(reason), /ENOENT/)
+})
+
+test('a member with a login but without member keys is closed to members of other machines', () => {
+  const machine = {
+    hostname: 'a',
+    addresses: ['10.0.0.7'],
+    memoryLimitBytes: null,
+    cpuLimit: null,
+    openFilesLimit: null,
+  }
+  const hostOf = (flags: string, hasKeys: boolean = false): string =>
+    hostForMembers(readOptions(['--host=*', ...flags.split(' ')], {}, machine), hasKeys)
+  assert.is(hostOf('--password=p'), '127.0.0.1')
+  assert.throws(() => hostOf('--acl-file=users --seeds=b=b:1'), /JACKDAW_MEMBER_KEYS.*--member-verify=off/)
+  assert.is(hostOf('--password=p --seeds=b=b:1', true), '0.0.0.0')
+  assert.is(hostOf('--password=p --seeds=b=b:1 --member-verify=off'), '0.0.0.0')
+  assert.is(hostOf('--seeds=b=b:1'), '0.0.0.0')
 })
 
 test.run()

@@ -34,14 +34,17 @@ const CRC_TABLE = Uint16Array.from({ length: 256 }, (_, byte) => {
   return crc
 })
 
-/** Parses the reply of CLUSTER OWNERS. Returns `null` if the cluster has fewer than two members. */
+/**
+ * Parses the reply of CLUSTER OWNERS. Returns `null` if the cluster has fewer than two members, or
+ * if a member has turned its port for cluster clients off.
+ */
 export function readSlotMap(reply: Reply | undefined): SlotMap | null {
   const [owners, described] = arrayOf(reply)
   const members = arrayOf(described).map((member): Member => {
     const [runId, host, port, health] = arrayOf(member)
     return { runId: String(runId), address: addressOf(String(host), Number(port)), online: String(health) === 'online' }
   })
-  if (members.length < 2) return null
+  if (members.length < 2 || members.some(({ address, online }) => online && address.port === 0)) return null
   const places = bytesOf(owners)
   return {
     members: new Map(members.map((member) => [member.runId, member])),

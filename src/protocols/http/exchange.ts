@@ -41,6 +41,8 @@ import type { HttpRequest } from './wire/request.ts'
  * (RFC 7617), also for requests that the page `/docs` sends.
  */
 const CHALLENGE = 'Basic realm="Jackdaw", charset="UTF-8"'
+const UNKNOWN_HOST =
+  'without a login, browsers are served only under an IP address, localhost and the names of the option allowedHosts: add this host name to it, or set a password'
 const PUBLIC_NAME =
   'protected mode: without a password, this member is not served under a public name. Use localhost or an IP address, ' +
   'set a password (--password-file or --acl-file), or let everybody in with --protected-mode=off'
@@ -129,6 +131,11 @@ export class Exchange implements Requester {
     if (route === null) return
     if (route.permission !== null && context.access.isProtected && this.#guard.isPublicName) {
       this.fail(new CacheError('PERMISSION_DENIED', PUBLIC_NAME))
+      return
+    }
+    const browserHost = this.#guard.browserHostOf(request)
+    if (browserHost !== null && !context.access.servesBrowsersAt(browserHost)) {
+      this.fail(new CacheError('FORBIDDEN', UNKNOWN_HOST))
       return
     }
     this.#login.authorize(request.header('authorization'), route.permission, this.#onLogin)

@@ -18,7 +18,8 @@
  * An attacker's page can also make its own host name resolve to 127.0.0.1 (DNS rebinding). The
  * browser then takes the cache for the origin of the page. The `Host` header still has the
  * attacker's host name. So a member that serves only its own machine refuses every `Host` that
- * could be a name in the public DNS.
+ * could be a name in the public DNS. Any other member without a login serves browsers only under
+ * the names of the option `allowedHosts`.
  */
 import { CacheError } from '../../../model/errors.ts'
 import type { HttpRequest } from '../wire/request.ts'
@@ -27,11 +28,8 @@ const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS', 'TR
 
 /** Host and port as in RFC 3986. The host may be empty. */
 const HOST = /^(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._~!$&'()*+,;=%-]*)(?::[0-9]*)?$/
-/**
- * Matches hosts that DNS rebinding cannot use: IP addresses, names without a dot, and
- * `*.localhost`.
- */
-const LOCAL_HOST = /^(?:\[.*\]|[\d.]+|[^.]*|.*\.localhost)(?::\d*)?$/i
+/** Matches hosts that DNS rebinding cannot use: IP addresses, `localhost` and its subdomains. */
+const FIXED_HOST = /^(?:\[.*\]|[\d.]*|(?:.*\.)?localhost)$/
 
 const OTHER_ORIGIN = 'web pages of another origin cannot change data'
 const OTHER_HOST = `${OTHER_ORIGIN}: Origin differs from Host. A proxy must forward the Host header with its port`
@@ -47,6 +45,15 @@ export class RequestGuard {
    */
   isPublicName = false
   #host = ''
+  /** The name in the last valid `Host`, in lower case. `null` if DNS rebinding cannot use it. */
+  #name: string | null = null
+
+  /** Returns the host name of an accepted request from a browser, if DNS rebinding could use it. */
+  browserHostOf(request: HttpRequest): string | null {
+    if (this.#name === null) return null
+    const isBrowser = request.header('origin') !== undefined || request.header('user-agent')?.startsWith('Mozilla/')
+    return isBrowser ? this.#name : null
+  }
 
   /** Returns the reason to reject a request, or `null`. */
   refusalOf(request: HttpRequest): CacheError | null {
@@ -69,7 +76,9 @@ export class RequestGuard {
       // with a comma and a space, and a valid host has no space.
       if (!HOST.test(host)) return 'the Host header is not a valid host, or is given more than once'
       this.#host = host
-      this.isPublicName = !LOCAL_HOST.test(host)
+      const name = host.replace(/:\d*$/, '').toLowerCase()
+      this.#name = FIXED_HOST.test(name) ? null : name
+      this.isPublicName = this.#name?.includes('.') === true
     }
     const encoding = request.header('transfer-encoding')
     if (encoding === undefined) return null

@@ -20,7 +20,8 @@ const test = suite<Context>('request guard')
 
 test.before.each(async (context) => {
   context.cache = new FakeCache()
-  context.server = httpServer({ cache: context.cache })
+  const access = new AccessControl({ commands: INDEX, clock: new FakeClock(), logger: SILENT, allowedHosts: ['*'] })
+  context.server = httpServer({ cache: context.cache, access })
   context.port = await context.server.listen('127.0.0.1', 0)
 })
 
@@ -202,6 +203,24 @@ test('in protected mode, a web page cannot reach the cache under its own name', 
   for (const host of ['localhost:8080', '127.0.0.1', '[::1]:8080', 'jackdaw', 'app.localhost'])
     assert.is(await statusFor(host), 200, host)
   assert.is(await statusFor('evil.example', '/live'), 200)
+  access.replace([userWith('on nopass ~* +@all')])
+  assert.is(await statusFor('evil.example'), 401)
+  await server.close(0)
+})
+
+test('without a login, browsers are served only under addresses and allowed names', async () => {
+  const allowedHosts = ['cache.example', '*.corp.example']
+  const access = new AccessControl({ commands: INDEX, clock: new FakeClock(), logger: SILENT, allowedHosts })
+  const server = httpServer({ cache: new FakeCache(), access })
+  const port = await server.listen('127.0.0.1', 0)
+  const statusFor = async (host: string, more: object = { 'user-agent': 'Mozilla/5.0' }): Promise<number | undefined> =>
+    (await call(port, '/', { headers: { host, ...more } })).status
+  for (const host of ['evil.example:8080', 'jackdaw', 'evilcorp.example', 'cache.example.evil.example'])
+    assert.is(await statusFor(host), 403, host)
+  for (const host of ['localhost:8080', '10.0.0.7', '[::1]:8080', 'Cache.Example:80', 'a.corp.example'])
+    assert.is(await statusFor(host), 200, host)
+  assert.is(await statusFor('evil.example', { origin: 'http://evil.example' }), 403)
+  assert.is(await statusFor('evil.example', { 'user-agent': 'curl/8' }), 200)
   access.replace([userWith('on nopass ~* +@all')])
   assert.is(await statusFor('evil.example'), 401)
   await server.close(0)
