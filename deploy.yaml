@@ -4,7 +4,7 @@
 # Generated from charts/jackdaw by `npm run render`. Change the chart, not this file.
 # To choose a namespace: `kubectl apply -n NAMESPACE -f deploy.yaml`.
 # Needs Kubernetes 1.30 or later, because of preStop.sleep. For 1.27 to 1.29, use the output of
-# `helm template jackdaw charts/jackdaw --set ingress.enabled=true --skip-tests --kube-version 1.29.0`.
+# `helm template jackdaw charts/jackdaw -n NAMESPACE --set ingress.enabled=true --skip-tests --kube-version 1.29.0`.
 ---
 # Source: jackdaw/templates/pdb.yaml
 apiVersion: policy/v1
@@ -24,7 +24,7 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: jackdaw
-      app.kubernetes.io/instance: jackdaw
+      app.kubernetes.io/instance: "jackdaw"
 ---
 # Source: jackdaw/templates/serviceaccount.yaml
 apiVersion: v1
@@ -99,7 +99,7 @@ spec:
   type: ClusterIP
   selector:
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/instance: jackdaw
+    app.kubernetes.io/instance: "jackdaw"
   ports:
     - name: grpc
       port: 50051
@@ -114,18 +114,18 @@ kind: Service
 metadata:
   name: jackdaw-headless
   labels:
+    app.kubernetes.io/component: members
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
     app.kubernetes.io/version: 0.2.0
     helm.sh/chart: jackdaw-0.2.0
-    app.kubernetes.io/component: members
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/instance: jackdaw
+    app.kubernetes.io/instance: "jackdaw"
   ports:
     - name: gossip
       port: 7946
@@ -159,7 +159,7 @@ spec:
   type: ClusterIP
   selector:
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/instance: jackdaw
+    app.kubernetes.io/instance: "jackdaw"
   ports:
     - name: http
       port: 8080
@@ -188,6 +188,8 @@ metadata:
     app.kubernetes.io/name: jackdaw
     app.kubernetes.io/version: 0.2.0
     helm.sh/chart: jackdaw-0.2.0
+  annotations:
+    jackdaw/unsharded-databases: none
 spec:
   replicas: 3
   # All pods start and stop at the same time when the release is installed or scaled. A rolling
@@ -200,12 +202,12 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: jackdaw
-      app.kubernetes.io/instance: jackdaw
+      app.kubernetes.io/instance: "jackdaw"
   template:
     metadata:
       labels:
         app.kubernetes.io/name: jackdaw
-        app.kubernetes.io/instance: jackdaw
+        app.kubernetes.io/instance: "jackdaw"
         jackdaw/in-service: "true"
       annotations:
         config.linkerd.io/opaque-ports: 6379,6380,31337
@@ -237,7 +239,7 @@ spec:
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: jackdaw
-              app.kubernetes.io/instance: jackdaw
+              app.kubernetes.io/instance: "jackdaw"
           matchLabelKeys:
             - controller-revision-hash
       containers:
@@ -275,8 +277,12 @@ spec:
               value: app.kubernetes.io/name=jackdaw,app.kubernetes.io/instance=jackdaw
             - name: JACKDAW_KUBERNETES_STATEFUL_SET
               value: jackdaw
-            - name: JACKDAW_REPLICAS
-              value: "1"
+            - name: JACKDAW_PROFILE
+              value: cache
+            - name: JACKDAW_PROTOCOLS
+              value: cluster,grpc,http,resp,text
+            - name: JACKDAW_ALLOWED_HOSTS
+              value: "jackdaw,jackdaw.$(JACKDAW_KUBERNETES_NAMESPACE).svc,jackdaw.$(JACKDAW_KUBERNETES_NAMESPACE).svc.cluster.local"
             - name: JACKDAW_DATA_DIR
               value: ""
             - name: JACKDAW_DRAIN_MS
@@ -315,26 +321,23 @@ spec:
             httpGet:
               path: /startupz
               port: admin
+            failureThreshold: 60
             periodSeconds: 1
             timeoutSeconds: 1
-            failureThreshold: 60
-          # Waits for 90 s, because a restart empties the pod, and on a node without free CPU all
-          # pods can be slow at the same time. Other members take over the slots of a blocked member
-          # long before that.
           livenessProbe:
             httpGet:
               path: /livez
               port: admin
+            failureThreshold: 9
             periodSeconds: 10
             timeoutSeconds: 10
-            failureThreshold: 9
           readinessProbe:
             httpGet:
               path: /readyz
               port: admin
+            failureThreshold: 2
             periodSeconds: 2
             timeoutSeconds: 1
-            failureThreshold: 2
           lifecycle:
             preStop:
               sleep:

@@ -1,17 +1,19 @@
 /**
- * `npm run render`: writes deploy.yaml, the output of `helm template` with an Ingress.
+ * `npm run render`: writes deploy.yaml, the output of `helm template` with an Ingress, and copies
+ * the profiles of the server to the chart.
  *
- * `--check` writes nothing. It fails if deploy.yaml is outdated, if `helm lint` or `helm template`
- * fails for the chart or for one of the values files in charts/jackdaw/ci, or if a unit test of the
- * chart fails. If helm is not installed, it prints a message and succeeds. Helm 3 and 4 produce the
- * same output.
+ * `--check` writes nothing. It fails if these files are outdated, if `helm lint` or `helm template`
+ * fails for the chart or for one of the values files in charts/jackdaw/ci and examples/helm, or if
+ * a unit test of the chart fails. If helm is not installed, it prints a message and succeeds. Helm
+ * 3 and 4 produce the same output.
  */
 import { spawnSync } from 'node:child_process'
 import { globSync, readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { PROFILES } from '../src/config/profiles.ts'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
-const target = `${root}/deploy.yaml`
+const isCheck = process.argv[2] === '--check'
 
 const HEADER = `# This cache is open: it has no password, and its Ingress accepts all host names. Everybody who
 # reaches the ingress can read, write and flush it. Use it to try Jackdaw, and the chart otherwise.
@@ -19,7 +21,7 @@ const HEADER = `# This cache is open: it has no password, and its Ingress accept
 # Generated from charts/jackdaw by \`npm run render\`. Change the chart, not this file.
 # To choose a namespace: \`kubectl apply -n NAMESPACE -f deploy.yaml\`.
 # Needs Kubernetes 1.30 or later, because of preStop.sleep. For 1.27 to 1.29, use the output of
-# \`helm template jackdaw charts/jackdaw --set ingress.enabled=true --skip-tests --kube-version 1.29.0\`.
+# \`helm template jackdaw charts/jackdaw -n NAMESPACE --set ingress.enabled=true --skip-tests --kube-version 1.29.0\`.
 `
 /** The version of Kubernetes for deploy.yaml. Older versions render fewer features. */
 const KUBERNETES_VERSION = '1.36.0'
@@ -49,8 +51,10 @@ function render(): string | null {
   )
   if (helm.error !== undefined) return null
   if (helm.status !== 0) throw new Error(helm.stderr)
+  // Without namespaces in the objects, `kubectl apply` chooses one.
+  const objects = helm.stdout.replaceAll(/^ {2}namespace: .*\n/gm, '')
   // Helm 4 writes an empty line before each separator, Helm 3 does not.
-  return HEADER + helm.stdout.replaceAll('\n\n---', '\n---').trimEnd().concat('\n')
+  return HEADER + objects.replaceAll('\n\n---', '\n---').trimEnd().concat('\n')
 }
 
 /**
@@ -58,7 +62,7 @@ function render(): string | null {
  * if helm-unittest is installed.
  */
 function checkChart(): void {
-  const installs = globSync('charts/jackdaw/ci/*-values.yaml', { cwd: root })
+  const installs = globSync(['charts/jackdaw/ci/*-values.yaml', 'examples/helm/*.yaml'], { cwd: root })
   const lints = installs.map((file) => ['helm', 'lint', '--strict', 'charts/jackdaw', '--values', file])
   const renders = installs.flatMap((file) =>
     CHECKED_VERSIONS.map((version) => [
@@ -79,16 +83,18 @@ function checkChart(): void {
   }
 }
 
-const rendered = render()
-if (process.argv[2] !== '--check') {
-  if (rendered === null) throw new Error('helm is not on the PATH')
-  writeFileSync(target, rendered)
-} else if (rendered === null) {
-  console.log('helm is not on the PATH: the chart and deploy.yaml are not checked')
-} else {
-  checkChart()
-  if (rendered !== readFileSync(target, 'utf8')) {
-    console.error('deploy.yaml is not what the chart renders: npm run render')
+function generate(path: string, content: string): void {
+  if (!isCheck) writeFileSync(`${root}/${path}`, content)
+  else if (content !== readFileSync(`${root}/${path}`, 'utf8')) {
+    console.error(`${path} is outdated: npm run render`)
     process.exitCode = 1
   }
 }
+
+generate('charts/jackdaw/profiles.json', `${JSON.stringify(PROFILES, null, 2)}\n`)
+const rendered = render()
+if (rendered !== null) {
+  generate('deploy.yaml', rendered)
+  if (isCheck) checkChart()
+} else if (isCheck) console.log('helm is not on the PATH: the chart and deploy.yaml are not checked')
+else throw new Error('helm is not on the PATH')

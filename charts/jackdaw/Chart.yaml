@@ -16,4 +16,10 @@ annotations:
       image: jackdaw:dev
   artifacthub.io/changes: |
     - kind: added
-      description: The first version, with three pods and two copies of every entry by default
+      description: The profiles cache, read-heavy and store
+    - kind: added
+      description: Values for protocols, probes, annotations, spread constraints and node ports
+    - kind: security
+      description: A login requires member keys, also with helm template and Argo CD
+    - kind: fixed
+      description: Versions of Flux, long release names, and OpenShift as a subchart

@@ -1,7 +1,7 @@
 /**
  * The script of `helm test`. It checks that every pod sees all members, and that a key that was
- * written to one pod over HTTP is readable on every pod over HTTP and RESP. It prints the results,
- * and exits with 1 if a check fails.
+ * written to one pod is readable on every pod over HTTP and RESP, unless they are off. It prints
+ * the results, and exits with 1 if a check fails.
  *
  * MEMBERS is a DNS name with the addresses of all pods, including those that are not ready, or a
  * comma-separated list of names. The script counts the pods by DNS, because `kubectl scale` and an
@@ -16,13 +16,26 @@ import { lookup } from 'node:dns/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 
-const { MEMBERS = '', CLI = '', WITHIN_MS = '60000', HTTP_SCHEME = 'http', RESP_SCHEME = '', CLIENT_CERTIFICATES = 'none', LOGIN = '', JACKDAW_PASSWORD = '' } = process.env
+const { MEMBERS = '', CLI = '', PROTOCOLS = 'http,resp', WITHIN_MS = '60000', HTTP_SCHEME = 'http', RESP_SCHEME = '', CLIENT_CERTIFICATES = 'none', LOGIN = '', JACKDAW_PASSWORD = '' } = process.env
 const run = promisify(execFile)
+const clients = [
+  {
+    name: 'HTTP',
+    set: (host, key, value) => text(`${HTTP_SCHEME}://${host}:8080/set?ttl=60`, { method: 'POST', body: JSON.stringify({ [key]: value }) }),
+    get: async (host, key) => JSON.parse(await text(`${HTTP_SCHEME}://${host}:8080/get/${key}`)),
+  },
+  {
+    name: 'RESP',
+    set: (host, key, value) => commandLine(host, 'set', '--ttl=60', key, value),
+    get: (host, key) => commandLine(host, 'get', key),
+  },
+].filter(({ name }) => PROTOCOLS.includes(name.toLowerCase()))
 
 try {
   const hosts = await waitForMembers()
   if (CLIENT_CERTIFICATES === 'require') console.log('no entries were written: this test has no client certificate')
   else if (LOGIN === 'required') console.log('no entries were written: this test has no login')
+  else if (clients.length === 0) console.log('no entries were written: HTTP and RESP are off')
   else await checkValue(hosts)
 } catch (error) {
   console.error(error.message)
@@ -54,14 +67,21 @@ async function waitForMembers() {
 async function checkValue(hosts) {
   const key = `helm-test-${Date.now()}`
   const value = `written to ${hosts[0]}`
-  await text(`${HTTP_SCHEME}://${hosts[0]}:8080/set?ttl=60`, { method: 'POST', body: JSON.stringify({ [key]: value }) })
+  await clients[0].set(hosts[0], key, value)
+  // With the profile read-heavy, a pod may show a write a second late.
+  await sleep(1000)
   for (const host of hosts) {
-    const read = JSON.parse(await text(`${HTTP_SCHEME}://${host}:8080/get/${key}`))
-    if (read !== value) throw new Error(`${host} returned ${JSON.stringify(read)} over HTTP instead of ${JSON.stringify(value)}`)
-    const { stdout } = await run(process.execPath, [CLI, 'get', '--address', `${RESP_SCHEME}${host}:6379`, key])
-    if (stdout.trim() !== value) throw new Error(`${host} returned ${JSON.stringify(stdout)} over RESP instead of ${JSON.stringify(value)}`)
-    console.log(`${host} returned the value over HTTP and RESP`)
+    for (const { name, get } of clients) {
+      const read = await get(host, key)
+      if (read !== value) throw new Error(`${host} returned ${JSON.stringify(read)} over ${name} instead of ${JSON.stringify(value)}`)
+    }
+    console.log(`${host} returned the value over ${clients.map(({ name }) => name).join(' and ')}`)
   }
+}
+
+async function commandLine(host, ...args) {
+  const { stdout } = await run(process.execPath, [CLI, ...args, '--address', `${RESP_SCHEME}${host}:6379`])
+  return stdout.trim()
 }
 
 async function text(url, init) {

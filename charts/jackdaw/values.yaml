@@ -3,6 +3,12 @@
 # A comment that begins with `# --` describes the key below it. `npm run tables` copies these
 # comments to the table in README.md.
 
+# -- Defaults for a kind of use. Each other value takes precedence. `cache`: sharded, two copies.
+# `read-heavy`: a copy on every pod, which answers reads itself. `store`: for sessions, queues and
+# locks; not sharded, three copies, volumes, no eviction. A change to or from `store` needs a new
+# installation.
+profile: cache
+
 # -- For `condition: jackdaw.enabled` in the `Chart.yaml` of a parent chart.
 enabled: true
 
@@ -17,13 +23,19 @@ fullnameOverride: ""
 # -- Labels of all objects and pods, except the claims of `persistence`.
 commonLabels: {}
 
-# -- Number of pods. With a single pod, each update interrupts the service and empties the cache.
+# -- Annotations of all objects, except pods and the claims of `persistence`.
+commonAnnotations: {}
+
+# -- Annotations of the StatefulSet.
+workloadAnnotations: {}
+
+# -- Number of pods. With a single pod, each update interrupts the service.
 replicaCount: 3
 
 # -- Number of pods that store each entry: its primary and its replicas, 1 to 6. With 1, the entries of a
 # crashed pod are lost. `all` keeps a copy on every pod: with `options.maxStaleMs`, each pod then
-# answers all reads itself.
-copies: 2
+# answers all reads itself. Empty: as the profile says.
+copies: null
 
 # -- Label of the pods that contains their zone, such as `topology.kubernetes.io/zone`. The copies
 # of an entry are then in different zones. Kubernetes 1.35 and later copy this label from the node
@@ -47,6 +59,23 @@ logLevel: info
 # everybody who reaches the Service can read and write.
 options: { protectedMode: "off" }
 
+# The protocols for clients. One that is off has no port in the pods and Services.
+protocols:
+  # -- HTTP, which includes the console.
+  http: true
+  # -- Redis, which the command line and backups need.
+  resp: true
+  # -- Redis Cluster.
+  cluster: true
+  # -- The text protocol.
+  text: true
+  # -- gRPC.
+  grpc: true
+
+# -- Further host names under which browsers are served without a login, such as `*.example.com`.
+# IP addresses, `localhost`, and the names of the Services, the Ingress and the HTTPRoute are allowed.
+allowedHosts: []
+
 # -- How pods find each other. `kubernetes` asks the Kubernetes API, which also reports deleted pods
 # and the expected number of pods. `dns` uses the headless Service and needs no Role and no token,
 # but members learn of changes only through gossip.
@@ -57,7 +86,10 @@ discovery: kubernetes
 persistence:
   # -- Gives each pod a volume, so that its entries survive a restart, also if all pods stop at the
   # same time. Without it, they are in memory only. A pod uses an existing claim named `data-POD`.
-  enabled: false
+  # Empty: only with the profile `store`.
+  enabled: null
+  # -- Annotations of the claims. They cannot be changed later.
+  annotations: {}
   # -- Size of each volume. Allow three times `maxMemoryBytes` (four with `partition: refuse`).
   size: 8Gi
   # -- Storage class of the volumes. Empty: the default of the cluster.
@@ -101,13 +133,13 @@ backup:
 members:
   # -- Existing secret with the member keys: 16 to 64 bytes in base64, one key on each line. Pods read
   # changes without a restart. Empty: `helm install` creates the secret `NAME-members` and keeps it.
-  # `helm template` and Argo CD cannot: create this secret yourself, or the ports for members are open.
+  # `helm template` and Argo CD cannot: with a login they require this value. May be a template.
   existingSecret: ""
   # -- Key of that secret that contains the member keys.
   secretKey: keys
-  # -- Whether members without a key are rejected: `on` or `off`. Empty: `on`, or `off` if an upgrade
-  # has created the secret.
-  verify: ""
+  # -- Whether members without a key are rejected: `on` or `off`. With `off`, everybody who
+  # reaches the ports for members can read all entries without a login.
+  verify: "on"
   # -- Existing secret with `tls.crt`, `tls.key` and `ca.crt`, for port 7947 if your company requires
   # certificates. They need the DNS name `members.NAMESPACE.NAME`. Pods read changes without a restart.
   certificateSecret: ""
@@ -116,13 +148,13 @@ members:
 # turns it on. Pods read changes without a restart.
 auth:
   # -- Require a password. Without another source, `helm install` generates it in the secret
-  # `NAME-auth`, and upgrades keep it. `helm template` and Argo CD would generate a new one each time:
-  # give them `auth.existingSecret`.
+  # `NAME-auth`, and upgrades keep it. `helm template` and Argo CD cannot, so they require
+  # `auth.existingSecret`.
   enabled: false
   # -- The password, in quotes and without white space. It is stored in the secret `NAME-auth`. This
   # value and the two secrets require a login even if `auth.enabled` is false. Set only one of them.
   password: ""
-  # -- Existing secret with the password.
+  # -- Existing secret with the password. May be a template, such as `{{ .Release.Name }}-login`.
   existingSecret: ""
   # -- Key of that secret that contains the password.
   existingSecretPasswordKey: password
@@ -173,7 +205,7 @@ stop:
   # -- Milliseconds for which the pod accepts new connections after SIGTERM.
   drainMs: 5000
   # -- Milliseconds that a stop may take after SIGTERM. Slots can be transferred until 5 s before
-  # the end. At least 10000, and at least 6000 above drainMs.
+  # the end. At least 6000 above drainMs.
   timeoutMs: 35000
   # -- Seconds until Kubernetes kills the pod. Empty: the shortest time that is enough for the stop.
   # Less is rejected.
@@ -212,6 +244,15 @@ service:
   clusterPort: 6380
   # -- Port for the text protocol.
   textPort: 31337
+  # -- Port of the nodes for HTTP, for the types NodePort and LoadBalancer. Empty: any free port.
+  nodePort: null
+  # -- The same for Redis clients.
+  respNodePort: null
+  # -- `SingleStack`, `PreferDualStack` or `RequireDualStack`, for all Services for clients. Empty:
+  # the default of Kubernetes.
+  ipFamilyPolicy: ""
+  # -- Additional labels of the Service.
+  labels: {}
   # -- Annotations of the Service.
   annotations: {}
   # -- Members take a dead pod out of this Service and the one for gRPC. After the loss of a node,
@@ -234,8 +275,8 @@ service:
 # forwarded. It has the ports of `service` for HTTP, Redis and text.
 primaryService:
   # -- Create the Service `NAME-primary`. This also switches `service.removeDeadPods` on, with its
-  # permission.
-  enabled: false
+  # permission. Empty: only with the profile `store`.
+  enabled: null
 
 # gRPC has its own Service, because proxies choose HTTP/2 for each Service.
 grpcService:
@@ -326,6 +367,8 @@ rbac:
   create: true
 
 podDisruptionBudget:
+  # -- Create a PodDisruptionBudget.
+  enabled: true
   # -- Number or percentage of pods that may be evicted at the same time, for example when nodes are
   # drained.
   maxUnavailable: 1
@@ -362,6 +405,20 @@ topologySpread:
   # scheduler ignores nodes without one.
   zones: false
 
+# -- Constraints that replace those of `topologySpread`. One without a `labelSelector` selects the
+# pods of this release.
+topologySpreadConstraints: []
+
+# -- Timing of the startup probe. `failureThreshold` is 60 by default, and 900 with volumes.
+startupProbe: { periodSeconds: 1, timeoutSeconds: 1 }
+
+# -- Timing of the liveness probe. It waits for 90 s, because all pods of a busy node can be slow at
+# the same time. Other members take over the slots of a blocked member long before that.
+livenessProbe: { periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 9 }
+
+# -- Timing of the readiness probe.
+readinessProbe: { periodSeconds: 2, timeoutSeconds: 1, failureThreshold: 2 }
+
 tracing:
   # -- URL of an OpenTelemetry collector, such as `http://collector.monitoring:4318`. Empty: no
   # traces. Other `OTEL_*` variables go into `extraEnv`. With `networkPolicy.egress.enabled`, add
@@ -382,6 +439,8 @@ metrics:
     interval: 30s
     # -- Labels by which Prometheus selects the ServiceMonitor.
     labels: {}
+    # -- Rules that change the labels of the targets.
+    relabelings: []
   podMonitor:
     # -- Create a PodMonitor (Prometheus Operator).
     enabled: false
@@ -389,6 +448,8 @@ metrics:
     interval: 30s
     # -- Labels by which Prometheus selects the PodMonitor.
     labels: {}
+    # -- Rules that change the labels of the targets.
+    relabelings: []
   prometheusRule:
     # -- Create the alerts of alerts.yaml (Prometheus Operator).
     enabled: false
@@ -417,7 +478,7 @@ podAnnotations: {}
 podLabels: {}
 
 # -- Security context of the pods. The defaults comply with the restricted Pod Security Standard. On
-# OpenShift, set runAsUser, runAsGroup and fsGroup to null.
+# OpenShift, the chart leaves out the ID 65532.
 podSecurityContext: { runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: { type: RuntimeDefault } }
 
 # -- Security context of the container.
@@ -435,8 +496,14 @@ affinity: {}
 # -- Priority class of the pods.
 priorityClassName: ""
 
-# -- Additional arguments of the server, such as `[--debug-commands=on]`. Options that have a value
-# of their own, and ports, are rejected.
+# -- Runtime class of the pods.
+runtimeClassName: ""
+
+# -- DNS settings of the pods.
+dnsConfig: {}
+
+# -- Additional arguments of the server, such as `[--debug-commands=on]`. Options that the chart sets
+# itself, and ports, are rejected.
 extraArgs: []
 
 # -- Additional environment variables. Put their values in quotes. Names that the chart sets itself

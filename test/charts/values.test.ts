@@ -2,16 +2,7 @@ import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { describedValues } from '../../scripts/tables/values.ts'
-import {
-  type AnyOptionRow,
-  envOf,
-  flagOf,
-  OPTION_NAMES,
-  OPTION_TABLE,
-  type Options,
-} from '../../src/config/option-table.ts'
-import { readOptions } from '../../src/config/options.ts'
-import { formatSize } from '../../src/config/value-type.ts'
+import { type AnyOptionRow, envOf, OPTION_NAMES, OPTION_TABLE, type Options } from '../../src/config/option-table.ts'
 
 const test = suite('values of the chart')
 
@@ -26,18 +17,12 @@ interface Schema {
 }
 
 const page = (name: string): string => readFileSync(new URL(`../../charts/jackdaw/${name}`, import.meta.url), 'utf8')
-/** Returns the content of a template in `_validate-server.tpl`. */
-function section(name: string): string {
-  const found = new RegExp(`define "jackdaw\\.${name}" -}}\\n([^{]*(?:\\{ [^{]*)*)\\{\\{- end`).exec(
-    page('templates/_validate-server.tpl'),
-  )
-  return found?.[1] ?? ''
-}
 const schema: Schema = JSON.parse(page('values.schema.json'))
 
 /**
  * Options without a value: fixed ports, seeds, and options for tests. Some of them are available
- * through `extraArgs` and `extraEnv`. `auth` chooses between the files for logins.
+ * through `extraArgs` and `extraEnv`. `auth` chooses between the files for logins, and `copies`
+ * sets `replicas`.
  */
 const LEFT_OUT: readonly (keyof Options)[] = [
   'host',
@@ -54,6 +39,7 @@ const LEFT_OUT: readonly (keyof Options)[] = [
   'passwordFile',
   'password',
   'seeds',
+  'replicas',
   'debugCommands',
 ]
 
@@ -61,6 +47,7 @@ const LEFT_OUT: readonly (keyof Options)[] = [
 const RENAMED: Readonly<Record<string, keyof Options>> = {
   maxMemoryBytes: 'maxMemoryBytes',
   logLevel: 'logLevel',
+  profile: 'profile',
   'stop.drainMs': 'drainMs',
   'stop.timeoutMs': 'stopTimeoutMs',
 }
@@ -125,57 +112,6 @@ test('every option is set by the chart, has a value, or is omitted on purpose', 
     [],
   )
   assert.is(set.length + offered.length + LEFT_OUT.length, OPTION_NAMES.length)
-})
-
-test('the limits and defaults of sizes match the option table', () => {
-  const rows = [...section('sizes').matchAll(/^(\w+): \{ least: (\w+), most: (\w+)(?:, fallback: (\w+))? \}$/gm)]
-  const sizes = OPTION_NAMES.filter((name) => (OPTION_TABLE[name] as AnyOptionRow).type.kind === 'size')
-  assert.equal(
-    rows.map(([, name]) => name),
-    sizes,
-  )
-  for (const [, name = '', least, most, fallback] of rows) {
-    const row: AnyOptionRow = OPTION_TABLE[name as keyof Options]
-    assert.ok(row.type.kind === 'size')
-    assert.equal([least, most], [formatSize(row.type.min), formatSize(row.type.max)], name)
-    // The chart checks against the default for the smallest store.
-    if (fallback !== undefined) assert.ok(row.fallbackText?.startsWith(`${fallback}.`), name)
-  }
-})
-
-test('every argument and variable either has a value, is set by the chart, or is allowed', () => {
-  const led = new Map(
-    [...section('settings').matchAll(/^([a-z-]+): (.+)$/gm)].map(([, flag = '', value = '']) => [`--${flag}`, value]),
-  )
-  const forms = new Map(
-    [...section('freeSettings').matchAll(/^([a-z-]+): (.+)$/gm)].map(([, flag = '', form = '']) => [`--${flag}`, form]),
-  )
-  const free = [...forms.keys()]
-  assert.equal([...led.keys(), ...free].toSorted(), OPTION_NAMES.map(flagOf).toSorted())
-  for (const name of OPTION_NAMES.filter((each) => forms.has(flagOf(each)))) {
-    const { type }: AnyOptionRow = OPTION_TABLE[name]
-    assert.is(forms.get(flagOf(name)), type.kind === 'choice' ? type.values.join('|') : type.kind, name)
-  }
-  for (const [flag, value] of led) if (value !== '""') assert.ok(schemaAt(value) !== undefined, `${flag}: ${value}`)
-  for (const name of Object.keys(schemaAt('options')?.properties ?? {})) {
-    assert.is(led.get(flagOf(name as keyof Options)), `options.${name}`)
-  }
-})
-
-test('the chart and the server accept the same stop times', () => {
-  const [, afterDraining] = /\(add (\d+) \(int \$stop\.drainMs\)\)/.exec(page('templates/_validate.tpl')) ?? []
-  const machine = {
-    hostname: 'jackdaw-0',
-    addresses: ['10.0.0.7'],
-    memoryLimitBytes: null,
-    cpuLimit: null,
-    openFilesLimit: null,
-  }
-  const stop = (stopTimeoutMs: number) => () =>
-    readOptions(['--drain-ms=20000', `--stop-timeout-ms=${stopTimeoutMs}`], {}, machine)
-  const least = 20_000 + Number(afterDraining)
-  assert.is(stop(least)().stopTimeoutMs, least)
-  assert.throws(stop(least - 1), /stopTimeoutMs/)
 })
 
 test('the description of `options` lists all of them', () => {

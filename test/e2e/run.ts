@@ -29,7 +29,7 @@ import { keysRotated } from './scenarios/member-keys.ts'
 import { nodeCut } from './scenarios/node-cut.ts'
 import { drained, nodeCrashed } from './scenarios/nodes.ts'
 import { primaryService } from './scenarios/primary-service.ts'
-import { rolledWithReplicaReads } from './scenarios/replica-reads.ts'
+import { rolledAsStore, rolledWithReplicaReads } from './scenarios/profiles.ts'
 import { resized } from './scenarios/resize.ts'
 import { rolledOnManyKeys, rolledOnTheList, rolledUnderWrites } from './scenarios/roll.ts'
 import { scaled } from './scenarios/scale.ts'
@@ -61,6 +61,7 @@ const SCENARIOS: readonly Scenario[] = [
   rolledWhenFull,
   resized,
   rolledWithReplicaReads,
+  rolledAsStore,
   rolledUnderUpstashClients,
   rolledOnTheList,
   keysWritten,

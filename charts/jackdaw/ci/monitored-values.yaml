@@ -1,9 +1,9 @@
 # For a Kubernetes cluster with the Gateway API and the Prometheus Operator. The namespace must have
-# the secret `jackdaw-keys`.
+# the secrets.
 members:
   existingSecret: jackdaw-keys
 auth:
-  enabled: true
+  existingSecret: "{{ .Release.Name }}-login"
 httpRoute:
   enabled: true
   parentRefs:
@@ -19,6 +19,7 @@ backup:
 metrics:
   serviceMonitor:
     enabled: true
+    relabelings: [{ targetLabel: team, replacement: platform }]
   prometheusRule:
     enabled: true
     labels:

@@ -25,11 +25,11 @@
   value: app.kubernetes.io/name={{ include "jackdaw.name" . }},app.kubernetes.io/instance={{ .Release.Name }}
 - name: JACKDAW_KUBERNETES_STATEFUL_SET
   value: {{ include "jackdaw.fullname" . }}
-{{- if or .Values.service.removeDeadPods .Values.primaryService.enabled }}
+{{- if or .Values.service.removeDeadPods (include "jackdaw.hasPrimaryService" .) }}
 - name: JACKDAW_KUBERNETES_SERVICE_LABEL
   value: {{ include "jackdaw.serviceLabel" . }}
 {{- end }}
-{{- if .Values.primaryService.enabled }}
+{{- if include "jackdaw.hasPrimaryService" . }}
 - name: JACKDAW_KUBERNETES_PRIMARY_LABEL
   value: {{ include "jackdaw.primaryLabel" . }}
 {{- end }}
@@ -43,15 +43,19 @@
     fieldRef:
       fieldPath: metadata.labels['{{ . }}']
 {{- end }}
-- name: JACKDAW_REPLICAS
-  value: {{ include "jackdaw.replicasOfEntry" . | quote }}
+- name: JACKDAW_PROFILE
+  value: {{ .Values.profile }}
+- name: JACKDAW_PROTOCOLS
+  value: {{ include "jackdaw.protocols" . }}
+- name: JACKDAW_ALLOWED_HOSTS
+  value: {{ include "jackdaw.allowedHosts" . | quote }}
 {{- with .Values.maxMemoryBytes }}
 - name: JACKDAW_MAX_MEMORY_BYTES
   value: {{ include "jackdaw.plain" . | quote }}
 {{- end }}
 - name: JACKDAW_DATA_DIR
-  value: {{ ternary "/data" "" .Values.persistence.enabled | quote }}
-{{- if .Values.persistence.enabled }}
+  value: {{ include "jackdaw.hasVolumes" . | empty | ternary "" "/data" | quote }}
+{{- if include "jackdaw.hasVolumes" . }}
 - name: JACKDAW_PERSIST_SYNC
   value: {{ .Values.persistence.sync | quote }}
 {{- end }}
@@ -66,7 +70,7 @@
 - name: JACKDAW_MEMBER_KEYS_FILE
   value: /etc/jackdaw/members/keys
 - name: JACKDAW_MEMBER_VERIFY
-  value: {{ (include "jackdaw.memberSecret" . | fromYaml).verify | quote }}
+  value: {{ .Values.members.verify | default "on" | quote }}
 {{- with include "jackdaw.authSecret" . | fromYaml }}
 - name: {{ .variable }}
   value: /etc/jackdaw/auth/{{ .file }}
@@ -104,8 +108,22 @@
 - name: OTEL_EXPORTER_OTLP_PROTOCOL
   value: {{ $.Values.tracing.protocol }}
 {{- end }}
-{{- range $name, $value := .Values.options }}
+{{- range $name, $value := include "jackdaw.givenOptions" . | fromYaml }}
 - name: JACKDAW_{{ snakecase $name | upper }}
   value: {{ include "jackdaw.plain" $value | quote }}
 {{- end }}
+{{- end -}}
+
+{{/* The host names of this release, and those that the operator has added. */}}
+{{- define "jackdaw.allowedHosts" -}}
+{{- $name := include "jackdaw.fullname" . -}}
+{{- $hosts := list -}}
+{{- range list $name (and (include "jackdaw.hasPrimaryService" .) (printf "%s-primary" $name)) | compact -}}
+{{- /* NAME.NAMESPACE is left out: with a namespace such as `shop`, it is a name in the public DNS. */ -}}
+{{- $service := printf "%s.$(JACKDAW_KUBERNETES_NAMESPACE).svc" . -}}
+{{- $hosts = concat $hosts (list . $service (printf "%s.cluster.local" $service)) -}}
+{{- end -}}
+{{- if .Values.ingress.enabled -}}{{- $hosts = append $hosts .Values.ingress.host -}}{{- end -}}
+{{- if .Values.httpRoute.enabled -}}{{- $hosts = concat $hosts (.Values.httpRoute.hostnames | default list) -}}{{- end -}}
+{{- concat $hosts (.Values.allowedHosts | default list) | compact | join "," -}}
 {{- end -}}

@@ -9,12 +9,26 @@
 {{- if and (not .Values.fullnameOverride) (not (contains (include "jackdaw.name" .) .Release.Name)) -}}
 {{- $name = printf "%s-%s" .Release.Name (include "jackdaw.name" .) -}}
 {{- end -}}
-{{- $name | trunc 52 | trimSuffix "-" -}}
+{{- include "jackdaw.shortened" (list $name 52) -}}
+{{- end -}}
+
+{{/* Arguments: a name and its maximum length. A longer name ends in a hash, so that different names stay different. */}}
+{{- define "jackdaw.shortened" -}}
+{{- $name := first . -}}
+{{- if gt (len $name) (last .) -}}
+{{- $name = printf "%s-%s" (trunc (sub (last .) 9 | int) $name | trimSuffix "-") (sha256sum $name | trunc 8) -}}
+{{- end -}}
+{{- $name -}}
+{{- end -}}
+
+{{/* Not empty if Helm can read the Kubernetes cluster. `helm template` and Argo CD cannot. */}}
+{{- define "jackdaw.readsCluster" -}}
+{{- if or (lookup "v1" "ServiceAccount" .Release.Namespace "default") (lookup "v1" "Namespace" "" "default") -}}true{{- end -}}
 {{- end -}}
 
 {{- define "jackdaw.selectorLabels" -}}
 app.kubernetes.io/name: {{ include "jackdaw.name" . }}
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ quote .Release.Name }}
 {{- end -}}
 
 {{/*
@@ -29,7 +43,7 @@ endpoints when service.removeDeadPods is switched on.
 {{/* The selector of the Services for clients. */}}
 {{- define "jackdaw.clientSelector" -}}
 {{ include "jackdaw.selectorLabels" . }}
-{{- if or .Values.service.removeDeadPods .Values.primaryService.enabled }}
+{{- if or .Values.service.removeDeadPods (include "jackdaw.hasPrimaryService" .) }}
 {{ include "jackdaw.serviceLabel" . }}: "true"
 {{- end }}
 {{- end -}}
@@ -47,11 +61,16 @@ config.linkerd.io/skip-outbound-ports: "7946,7947"
 config.linkerd.io/opaque-ports: "6379,6380,31337"
 {{- end -}}
 
+{{/* Makes a version valid as a label. Flux appends a plus sign and the revision to it. */}}
+{{- define "jackdaw.labelValue" -}}
+{{- regexReplaceAll "[^A-Za-z0-9._-]" . "_" | trunc 63 | trimAll "._-" -}}
+{{- end -}}
+
 {{- define "jackdaw.labels" -}}
 {{- $own := dict
-  "app.kubernetes.io/version" .Chart.AppVersion
+  "app.kubernetes.io/version" (include "jackdaw.labelValue" .Chart.AppVersion)
   "app.kubernetes.io/managed-by" .Release.Service
-  "helm.sh/chart" (printf "%s-%s" .Chart.Name .Chart.Version)
+  "helm.sh/chart" (printf "%s-%s" .Chart.Name .Chart.Version | include "jackdaw.labelValue")
 -}}
 {{- merge (include "jackdaw.selectorLabels" . | fromYaml) (.Values.commonLabels | default dict) $own | toYaml -}}
 {{- end -}}
@@ -61,21 +80,50 @@ config.linkerd.io/opaque-ports: "6379,6380,31337"
 {{- merge (dict) (last . | default dict) (include "jackdaw.labels" (first .) | fromYaml) | toYaml -}}
 {{- end -}}
 
+{{/* The metadata of an object, except its name. Arguments: root, and optional labels and annotations. */}}
+{{- define "jackdaw.metadata" -}}
+namespace: {{ quote .root.Release.Namespace }}
+labels:
+  {{- include "jackdaw.labelsWith" (list .root .labels) | nindent 2 }}
+{{- with merge (dict) (.annotations | default dict) (.root.Values.commonAnnotations | default dict) }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{/* OpenShift assigns the IDs itself, and rejects those of the image. A parent chart cannot remove them with null. */}}
+{{- define "jackdaw.podSecurityContext" -}}
+{{- $context := .Values.podSecurityContext | default dict -}}
+{{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" -}}
+{{- range list "runAsUser" "runAsGroup" "fsGroup" -}}
+{{- if eq (get $context . | int) 65532 -}}{{- $context = omit $context . -}}{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- toYaml $context -}}
+{{- end -}}
+
+{{/* The protocols that are on, separated by commas. */}}
+{{- define "jackdaw.protocols" -}}
+{{- $on := list -}}
+{{- range $name, $isOn := .Values.protocols -}}{{- if $isOn -}}{{- $on = append $on $name -}}{{- end -}}{{- end -}}
+{{- join "," $on -}}
+{{- end -}}
+
 {{/* Selects the pods of `helm test`. The name differs, so that Services, the disruption budget and discovery do not select these pods. */}}
 {{- define "jackdaw.testLabels" -}}
 app.kubernetes.io/name: {{ include "jackdaw.name" . }}-test
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ quote .Release.Name }}
 {{- end -}}
 
 {{/* Names of CronJobs have at most 52 characters. */}}
 {{- define "jackdaw.backupName" -}}
-{{- include "jackdaw.fullname" . | trunc 45 | trimSuffix "-" -}}-backup
+{{- include "jackdaw.shortened" (list (include "jackdaw.fullname" .) 45) -}}-backup
 {{- end -}}
 
 {{/* Selects the pods that write backups. */}}
 {{- define "jackdaw.backupLabels" -}}
 app.kubernetes.io/name: {{ include "jackdaw.name" . }}-backup
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ quote .Release.Name }}
 {{- end -}}
 
 {{- define "jackdaw.serviceAccountName" -}}
@@ -204,20 +252,16 @@ manifest before and disappears, Kubernetes sets it to 1, and all pods but one st
 {{- end -}}
 
 {{/*
-The secret with the member keys: name, key, verify, and isOwn if the chart creates it. An upgrade that
-creates it must not reject the pods without it. An annotation keeps that for later upgrades, until
-the value `members.verify` begins the second phase.
+The secret with the member keys: name, key, isOwn if the chart creates it, and isOptional if the pods
+may start without it.
 */}}
 {{- define "jackdaw.memberSecret" -}}
 {{- $members := .Values.members -}}
 {{- if $members.existingSecret -}}
-{{- dict "name" $members.existingSecret "key" $members.secretKey "verify" (default "on" $members.verify) | toYaml -}}
+{{- dict "name" (tpl $members.existingSecret .) "key" $members.secretKey | toYaml -}}
 {{- else -}}
-{{- $name := printf "%s-members" (include "jackdaw.fullname" .) -}}
-{{- $found := lookup "v1" "Secret" .Release.Namespace $name | default dict -}}
-{{- $created := $found | dig "metadata" "annotations" "jackdaw/verify" (ternary "on" "off" (not (empty $found))) -}}
-{{- $verify := ternary $created "on" .Release.IsUpgrade -}}
-{{- dict "name" $name "key" "keys" "verify" (default $verify $members.verify) "isOwn" true | toYaml -}}
+{{- $isOptional := or (not (include "jackdaw.authSecret" .)) (eq $members.verify "off") -}}
+{{- dict "name" (printf "%s-members" (include "jackdaw.fullname" .)) "key" "keys" "isOwn" true "isOptional" $isOptional | toYaml -}}
 {{- end -}}
 {{- end -}}
 
@@ -229,9 +273,9 @@ and isOwn if the chart creates the secret. Empty without a login.
 {{- $password := dict "file" "password" "variable" "JACKDAW_PASSWORD_FILE" -}}
 {{- with .Values.auth -}}
 {{- if .usersSecret -}}
-{{- dict "name" .usersSecret "key" .usersSecretKey "file" "users.acl" "variable" "JACKDAW_ACL_FILE" | toYaml -}}
+{{- dict "name" (tpl .usersSecret $) "key" .usersSecretKey "file" "users.acl" "variable" "JACKDAW_ACL_FILE" | toYaml -}}
 {{- else if .existingSecret -}}
-{{- dict "name" .existingSecret "key" .existingSecretPasswordKey | merge $password | toYaml -}}
+{{- dict "name" (tpl .existingSecret $) "key" .existingSecretPasswordKey | merge $password | toYaml -}}
 {{- else if or .enabled .password -}}
 {{- dict "name" (printf "%s-auth" (include "jackdaw.fullname" $)) "key" "password" "isOwn" true | merge $password | toYaml -}}
 {{- end -}}
@@ -250,15 +294,10 @@ and isOwn if the chart creates the secret. Empty without a login.
 {{- end -}}
 {{- end -}}
 
-{{/* The server counts the replicas of an entry, without its primary. */}}
-{{- define "jackdaw.replicasOfEntry" -}}
-{{- if eq (toString .Values.copies) "all" -}}all{{- else -}}{{ sub (int .Values.copies) 1 }}{{- end -}}
-{{- end -}}
-
 {{/* The secret with the certificate for clients. Empty without TLS. */}}
 {{- define "jackdaw.tlsSecret" -}}
 {{- with .Values.tls -}}
-{{- if .certManager.enabled -}}{{ include "jackdaw.fullname" $ }}-tls{{- else -}}{{ .existingSecret }}{{- end -}}
+{{- if .certManager.enabled -}}{{ include "jackdaw.fullname" $ }}-tls{{- else -}}{{ tpl .existingSecret $ }}{{- end -}}
 {{- end -}}
 {{- end -}}
 

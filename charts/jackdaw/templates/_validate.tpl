@@ -1,7 +1,6 @@
 {{/*
-Rejects values that contradict each other. values.schema.json checks single values.
-_validate-server.tpl rejects what the server would reject, _validate-api.tpl and
-_validate-words.tpl what the Kubernetes API would reject.
+The checks that only the chart can make. values.schema.json checks single values, the server its
+options, and the Kubernetes API the objects.
 */}}
 {{- define "jackdaw.validate" -}}
 {{- if eq (toString .Values.enabled) "false" -}}
@@ -12,15 +11,41 @@ _validate-words.tpl what the Kubernetes API would reject.
 {{- include "jackdaw.validateAuth" . -}}
 {{- include "jackdaw.validatePods" . -}}
 {{- include "jackdaw.validateStop" . -}}
-{{- include "jackdaw.validateResources" . -}}
+{{- include "jackdaw.validateUpgrade" . -}}
 {{- include "jackdaw.validateServices" . -}}
 {{- include "jackdaw.validateMonitoring" . -}}
-{{- include "jackdaw.validateMemory" . -}}
 {{- include "jackdaw.validateTls" . -}}
-{{- include "jackdaw.validateOptions" . -}}
-{{- include "jackdaw.validateWords" . -}}
 {{- include "jackdaw.validateExtras" . -}}
 {{- include "jackdaw.validateBackup" . -}}
+{{- end -}}
+
+{{/* The names that the chart derives, and the labels that select its pods. */}}
+{{- define "jackdaw.validateNames" -}}
+{{- $name := include "jackdaw.fullname" . -}}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]*[a-z0-9])?$" $name) -}}
+{{- fail (printf "the release name is %s, which results in the object name %s, but the name of a Service must have only lower-case letters, digits and hyphens, and begin with a letter: choose another release name or alias, or set fullnameOverride" .Release.Name $name) -}}
+{{- end -}}
+{{- range $label := list "app.kubernetes.io/name" "app.kubernetes.io/instance" -}}
+{{- range $value := list "podLabels" "commonLabels" -}}
+{{- if hasKey (get $.Values $value | default dict) $label -}}
+{{- fail (printf "%s has %s, which selects the pods: choose another label" $value $label) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Changes that a rolling update cannot make. */}}
+{{- define "jackdaw.validateUpgrade" -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "jackdaw.fullname" .) -}}
+{{- $wanted := include "jackdaw.unshardedDatabases" $ -}}
+{{- $installed := dig "metadata" "annotations" "jackdaw/unsharded-databases" $wanted . -}}
+{{- if ne $installed $wanted -}}
+{{- fail (printf "the profile %s with these options changes unshardedDatabases from %s to %s, which a rolling update cannot do. Nothing was changed. Run `jackdaw backup`, uninstall the release, delete the claims of its volumes, install it again, and run `jackdaw restore`" $.Values.profile $installed $wanted) -}}
+{{- end -}}
+{{- if ne (empty .spec.volumeClaimTemplates) (include "jackdaw.hasVolumes" $ | empty) -}}
+{{- fail (printf "Kubernetes cannot add or remove the volumes of a StatefulSet. Nothing was changed. Set persistence.enabled=%t, or follow \"Add volumes to an installed release\" in docs/guides/data-on-disk.md" (not (empty .spec.volumeClaimTemplates))) -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* The number of copies of each entry. */}}
@@ -28,13 +53,17 @@ _validate-words.tpl what the Kubernetes API would reject.
 {{- if hasKey .Values "replicas" -}}
 {{- fail "replicas is not a value of this chart: set replicaCount for the number of pods, or copies for the number of pods that store each entry" -}}
 {{- end -}}
-{{- $ack := (.Values.options).ack | default "local" -}}
-{{- if and (ne $ack "local") (or (eq (toString .Values.copies) "1") (eq (include "jackdaw.wantedPods" .) "1")) -}}
+{{- $pods := include "jackdaw.wantedPods" . | int -}}
+{{- if and (eq .Values.profile "store") (or (eq $pods 2) (and (eq $pods 1) .Values.autoscaling.enabled)) -}}
+{{- fail "the profile store cannot run with two pods, because writes fail whenever one of them is away: use at least three pods, or exactly one" -}}
+{{- end -}}
+{{- $ack := include "jackdaw.option" (list . "ack") | default "local" -}}
+{{- if and (ne $ack "local") (or (eq (include "jackdaw.copies" .) "1") (eq $pods 1)) -}}
 {{- fail (printf "options.ack is %s, but an entry has no replica, so every write would fail: set at least 2 pods and 2 copies" $ack) -}}
 {{- end -}}
 {{- end -}}
 
-{{/* The login has one source. */}}
+{{/* The login has one source, and the ports for members do not bypass it. */}}
 {{- define "jackdaw.validateAuth" -}}
 {{- $given := list -}}
 {{- range $name := list "password" "existingSecret" "usersSecret" -}}
@@ -47,6 +76,16 @@ _validate-words.tpl what the Kubernetes API would reject.
 {{- if gt (len $given) 1 -}}
 {{- fail (printf "%s are set, but clients can have only one kind of login: set one of them" (join " and " $given)) -}}
 {{- end -}}
+{{- if not (include "jackdaw.readsCluster" .) -}}
+{{- $create := printf "kubectl --namespace %s create secret generic %s" .Release.Namespace (include "jackdaw.fullname" .) -}}
+{{- $keys := include "jackdaw.memberSecret" . | fromYaml -}}
+{{- if and $keys.isOwn (not $keys.isOptional) -}}
+{{- fail (printf "a login protects nothing without member keys, and the chart cannot create them without access to the cluster, as with `helm template` or Argo CD. Set members.existingSecret=%s, and run: %s-members --from-literal=keys=\"$(openssl rand -base64 32)\"" $keys.name $create) -}}
+{{- end -}}
+{{- if and .Values.auth.enabled (not $given) -}}
+{{- fail (printf "the chart cannot keep a generated password without access to the cluster, as with `helm template` or Argo CD. Set auth.existingSecret=%s-auth, and run: %s-auth --from-literal=password=\"$(openssl rand -hex 16)\"" (include "jackdaw.fullname" .) $create) -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* The number of pods, and which of them are updated. */}}
@@ -56,9 +95,6 @@ _validate-words.tpl what the Kubernetes API would reject.
 {{- with $values.autoscaling -}}
 {{- if .enabled -}}
 {{- $least = int .minReplicas -}}
-{{- if gt $least (int .maxReplicas) -}}
-{{- fail (printf "autoscaling.minReplicas is %d, but must not be above autoscaling.maxReplicas, which is %d" $least (int .maxReplicas)) -}}
-{{- end -}}
 {{- $resources := include "jackdaw.resources" $ | fromYaml -}}
 {{- if and .targetCPUUtilizationPercentage (not (dig "requests" "cpu" "" $resources)) -}}
 {{- fail "autoscaling.targetCPUUtilizationPercentage is set, but resources.requests.cpu is not: use autoscaling.targetCPU" -}}
@@ -76,21 +112,9 @@ _validate-words.tpl what the Kubernetes API would reject.
 {{- end -}}
 {{- end -}}
 
-{{/*
-Times of a stop. Slot transfers end 5 s before the stop does, for the last requests and the leave
-message. Between the end of draining and the end of the stop, the server requires 6 s (LEAST_STOP_MS
-in src/config/options.ts, which a test compares). The chart also requires 10 s for the whole stop.
-*/}}
+{{/* Kubernetes must not kill a pod before its stop has ended. */}}
 {{- define "jackdaw.validateStop" -}}
 {{- $stop := .Values.stop -}}
-{{- $timeout := int $stop.timeoutMs -}}
-{{- if le $timeout (int $stop.drainMs) -}}
-{{- fail (printf "stop.timeoutMs is %d, but must be above stop.drainMs, which is %d" $timeout (int $stop.drainMs)) -}}
-{{- end -}}
-{{- $least := max 10000 (add 6000 (int $stop.drainMs)) | int -}}
-{{- if lt $timeout $least -}}
-{{- fail (printf "stop.timeoutMs is %d, but must be at least %d: 6000 above stop.drainMs, which is %d, and never below 10000, because slot transfers end 5000 ms before the stop does" $timeout $least (int $stop.drainMs)) -}}
-{{- end -}}
 {{- $asked := int $stop.terminationGracePeriodSeconds -}}
 {{- $needed := include "jackdaw.gracePeriodSeconds" . | int -}}
 {{- if and $asked (lt $asked $needed) -}}
@@ -112,39 +136,28 @@ in src/config/options.ts, which a test compares). The chart also requires 10 s f
 {{- fail (printf "ingress.host and ingress.grpcHost are both %s, but HTTP and gRPC need different host names" .host) -}}
 {{- end -}}
 {{- end -}}
-{{- $ports := dict -}}
-{{- range $name := list "port" "respPort" "clusterPort" "textPort" -}}
-{{- $port := get $values.service $name | int | toString -}}
-{{- with get $ports $port -}}
-{{- fail (printf "service.%s and service.%s are both %s, but they must differ" . $name $port) -}}
+{{- if not (include "jackdaw.protocols" .) -}}
+{{- fail "all protocols are off: turn one of them on" -}}
 {{- end -}}
-{{- $_ := set $ports $port $name -}}
+{{- range $name, $protocol := dict "ingress" "http" "httpRoute" "http" "grpcRoute" "grpc" "backup" "resp" -}}
+{{- if and (get $values $name).enabled (not (get $values.protocols $protocol)) -}}
+{{- fail (printf "%s.enabled is true, but needs protocols.%s" $name $protocol) -}}
 {{- end -}}
-{{- if $values.primaryService.enabled -}}
+{{- end -}}
+{{- if and $values.ingress.enabled $values.ingress.grpcHost (not $values.protocols.grpc) -}}
+{{- fail "ingress.grpcHost is set, but needs protocols.grpc" -}}
+{{- end -}}
+{{- if include "jackdaw.hasPrimaryService" . -}}
 {{- if ne $values.discovery "kubernetes" -}}
 {{- fail (printf "primaryService.enabled is true, but discovery is %s, which has no access to the Kubernetes API: use discovery kubernetes" $values.discovery) -}}
 {{- end -}}
-{{- if has (toString $values.options.unshardedDatabases) (list "none" "<nil>" "") -}}
+{{- if eq (include "jackdaw.unshardedDatabases" .) "none" -}}
 {{- fail "primaryService.enabled is true, but all databases are sharded, so no pod is their only primary: set options.unshardedDatabases" -}}
 {{- end -}}
 {{- end -}}
 {{- with $values.service -}}
 {{- if and .removeDeadPods (ne $values.discovery "kubernetes") -}}
 {{- fail (printf "service.removeDeadPods is true, but discovery is %s, which has no access to the Kubernetes API: use discovery kubernetes" $values.discovery) -}}
-{{- end -}}
-{{- if and .externalTrafficPolicy (eq .type "ClusterIP") -}}
-{{- fail (printf "service.externalTrafficPolicy is %s, but service.type is ClusterIP, which accepts no external traffic: use NodePort or LoadBalancer" .externalTrafficPolicy) -}}
-{{- end -}}
-{{- if and .loadBalancerClass (ne .type "LoadBalancer") -}}
-{{- fail (printf "service.loadBalancerClass is %s, but service.type is %s: only a LoadBalancer has a class" .loadBalancerClass .type) -}}
-{{- end -}}
-{{- if and .loadBalancerSourceRanges (ne .type "LoadBalancer") -}}
-{{- fail (printf "service.loadBalancerSourceRanges has %s, but service.type is %s: use the type LoadBalancer or networkPolicy.clients" (first .loadBalancerSourceRanges) .type) -}}
-{{- end -}}
-{{- end -}}
-{{- with $values.grpcService -}}
-{{- if and .headless (ne .type "ClusterIP") -}}
-{{- fail (printf "grpcService.headless is true, but grpcService.type is %s: only a ClusterIP can be headless" .type) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -154,12 +167,6 @@ in src/config/options.ts, which a test compares). The chart also requires 10 s f
 {{- with .Values.metrics -}}
 {{- if and .serviceMonitor.enabled .podMonitor.enabled -}}
 {{- fail "metrics.serviceMonitor and metrics.podMonitor are both enabled, so each pod would be scraped twice: enable one of them" -}}
-{{- end -}}
-{{- range $name := list "serviceMonitor" "podMonitor" -}}
-{{- $interval := (get $.Values.metrics $name).interval -}}
-{{- if regexMatch "^0+[a-z]+$" $interval -}}
-{{- fail (printf "metrics.%s.interval is %s, but must be above 0, such as 30s" $name $interval) -}}
-{{- end -}}
 {{- end -}}
 {{- $alerts := list -}}
 {{- range regexFindAll "(?m)^- alert: .+$" ($.Files.Get "alerts.yaml") -1 -}}
@@ -181,6 +188,31 @@ in src/config/options.ts, which a test compares). The chart also requires 10 s f
 {{- end -}}
 {{- if and (include "jackdaw.tlsSecret" .) (eq .Values.tls.clients "require") (not .Values.backup.certificateSecret) -}}
 {{- fail "backup.certificateSecret is empty, but tls.clients is require: set the secret with a client certificate" -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The certificate for clients has one source. */}}
+{{- define "jackdaw.validateTls" -}}
+{{- $tls := .Values.tls -}}
+{{- if and $tls.existingSecret $tls.certManager.enabled -}}
+{{- fail (printf "tls.existingSecret is %s, but tls.certManager.enabled is true: set only one of them" $tls.existingSecret) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* extraArgs and extraEnv must not override what the probes, the Services and the checks above rely on. */}}
+{{- define "jackdaw.validateExtras" -}}
+{{- $taken := list -}}
+{{- range include "jackdaw.env" . | fromYamlArray -}}{{- $taken = append $taken .name -}}{{- end -}}
+{{- $given := dict -}}
+{{- range .Values.extraArgs -}}
+{{- $flag := regexFind "^--[a-z-]+" . -}}
+{{- $_ := trimPrefix "--" $flag | upper | replace "-" "_" | printf "JACKDAW_%s" | set $given (printf "extraArgs has %s" $flag) -}}
+{{- end -}}
+{{- range .Values.extraEnv -}}{{- $_ := set $given (printf "extraEnv has %s" .name) .name -}}{{- end -}}
+{{- range $what, $variable := $given -}}
+{{- if or (has $variable $taken) (regexMatch "^JACKDAW_(HOST|[A-Z]+_PORT|REPLICAS|UNSHARDED_DATABASES)$" $variable) -}}
+{{- fail (printf "%s, which the chart controls: use the value of the chart if there is one" $what) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

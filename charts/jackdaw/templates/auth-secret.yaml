@@ -5,8 +5,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $secret.name }}
-  labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
+  {{- include "jackdaw.metadata" (dict "root" .) | nindent 2 }}
 data:
   password: {{ coalesce .Values.auth.password $kept (randAlphaNum 32) | b64enc }}
 {{- end }}

@@ -8,11 +8,8 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: {{ $name }}
-  labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
-  annotations:
-    # `helm uninstall` keeps the backups.
-    helm.sh/resource-policy: keep
+  {{- /* `helm uninstall` keeps the backups. */}}
+  {{- include "jackdaw.metadata" (dict "root" . "annotations" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
 spec:
   accessModes:
     - ReadWriteOnce
@@ -28,8 +25,7 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: {{ $name }}
-  labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
+  {{- include "jackdaw.metadata" (dict "root" .) | nindent 2 }}
 spec:
   schedule: {{ $backup.schedule | quote }}
   concurrencyPolicy: Forbid
@@ -51,7 +47,7 @@ spec:
           {{- . | nindent 10 }}
           {{- end }}
           securityContext:
-            {{- toYaml .Values.podSecurityContext | nindent 12 }}
+            {{- include "jackdaw.podSecurityContext" . | nindent 12 }}
           containers:
             - name: backup
               image: {{ include "jackdaw.image" . | quote }}

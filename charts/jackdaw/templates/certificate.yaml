@@ -7,8 +7,7 @@ apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
   name: {{ $name }}
-  labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
+  {{- include "jackdaw.metadata" (dict "root" .) | nindent 2 }}
 spec:
   secretName: {{ include "jackdaw.tlsSecret" . }}
   issuerRef:
@@ -18,7 +17,7 @@ spec:
     rotationPolicy: Always
   usages: [digital signature, server auth]
   dnsNames:
-    {{- range list $name (printf "%s-grpc" $name) (ternary (printf "%s-primary" $name) "" .Values.primaryService.enabled) | compact }}
+    {{- range list $name (printf "%s-grpc" $name) (ternary (printf "%s-primary" $name) "" (include "jackdaw.hasPrimaryService" . | eq "true")) | compact }}
     - {{ . }}
     - {{ . }}.{{ $namespace }}
     - {{ . }}.{{ $namespace }}.svc

@@ -3,12 +3,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ include "jackdaw.fullname" . }}-dashboard
-  labels:
-    {{- include "jackdaw.labelsWith" (list . .Values.metrics.dashboard.labels) | nindent 4 }}
-  {{- with .Values.metrics.dashboard.annotations }}
-  annotations:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "jackdaw.metadata" (dict "root" . "labels" .Values.metrics.dashboard.labels "annotations" .Values.metrics.dashboard.annotations) | nindent 2 }}
 data:
   {{- (.Files.Glob "dashboards/*.json").AsConfig | nindent 2 }}
 {{- end }}

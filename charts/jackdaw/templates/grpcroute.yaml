@@ -3,12 +3,7 @@ apiVersion: gateway.networking.k8s.io/v1
 kind: GRPCRoute
 metadata:
   name: {{ include "jackdaw.fullname" . }}
-  labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
-  {{- with .Values.grpcRoute.annotations }}
-  annotations:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "jackdaw.metadata" (dict "root" . "annotations" .Values.grpcRoute.annotations) | nindent 2 }}
 spec:
   parentRefs:
     {{- toYaml .Values.grpcRoute.parentRefs | nindent 4 }}

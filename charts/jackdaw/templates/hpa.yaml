@@ -4,8 +4,7 @@ apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
   name: {{ include "jackdaw.fullname" $ }}
-  labels:
-    {{- include "jackdaw.labels" $ | nindent 4 }}
+  {{- include "jackdaw.metadata" (dict "root" $) | nindent 2 }}
 spec:
   scaleTargetRef:
     apiVersion: apps/v1

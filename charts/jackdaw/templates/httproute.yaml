@@ -3,12 +3,7 @@ apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:
   name: {{ include "jackdaw.fullname" . }}
-  labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
-  {{- with .Values.httpRoute.annotations }}
-  annotations:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "jackdaw.metadata" (dict "root" . "annotations" .Values.httpRoute.annotations) | nindent 2 }}
 spec:
   parentRefs:
     {{- toYaml .Values.httpRoute.parentRefs | nindent 4 }}

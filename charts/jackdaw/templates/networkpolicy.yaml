@@ -6,8 +6,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ include "jackdaw.fullname" . }}
-  labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
+  {{- include "jackdaw.metadata" (dict "root" .) | nindent 2 }}
 spec:
   podSelector:
     matchLabels:
@@ -20,11 +19,21 @@ spec:
   ingress:
     # Clients.
     - ports:
+        {{- if .Values.protocols.http }}
         - port: 8080
+        {{- end }}
+        {{- if .Values.protocols.resp }}
         - port: 6379
+        {{- end }}
+        {{- if .Values.protocols.cluster }}
         - port: 6380
+        {{- end }}
+        {{- if .Values.protocols.text }}
         - port: 31337
+        {{- end }}
+        {{- if .Values.protocols.grpc }}
         - port: 50051
+        {{- end }}
       {{- with .Values.networkPolicy.clients }}
       from:
         {{- concat . $tests (ternary $backups list $.Values.backup.enabled) | toYaml | nindent 8 }}

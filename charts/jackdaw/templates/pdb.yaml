@@ -1,9 +1,9 @@
+{{- if .Values.podDisruptionBudget.enabled }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ include "jackdaw.fullname" . }}
-  labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
+  {{- include "jackdaw.metadata" (dict "root" .) | nindent 2 }}
 spec:
   maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
   # Pods that are not ready can always be evicted, so that they do not block a drain.
@@ -11,3 +11,4 @@ spec:
   selector:
     matchLabels:
       {{- include "jackdaw.selectorLabels" . | nindent 6 }}
+{{- end }}

@@ -3,13 +3,12 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "jackdaw.fullname" . }}
-  labels:
-    {{- include "jackdaw.labelsWith" (list . .Values.metrics.podMonitor.labels) | nindent 4 }}
+  {{- include "jackdaw.metadata" (dict "root" . "labels" .Values.metrics.podMonitor.labels) | nindent 2 }}
 spec:
   jobLabel: app.kubernetes.io/name
   namespaceSelector:
     matchNames:
-      - {{ .Release.Namespace }}
+      - {{ quote .Release.Namespace }}
   selector:
     matchLabels:
       {{- include "jackdaw.selectorLabels" . | nindent 6 }}
@@ -17,4 +16,8 @@ spec:
     - port: admin
       path: /metrics
       interval: {{ .Values.metrics.podMonitor.interval }}
+      {{- with .Values.metrics.podMonitor.relabelings }}
+      relabelings:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
 {{- end }}

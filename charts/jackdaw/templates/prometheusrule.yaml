@@ -5,8 +5,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ include "jackdaw.fullname" . }}
-  labels:
-    {{- include "jackdaw.labelsWith" (list . .Values.metrics.prometheusRule.labels) | nindent 4 }}
+  {{- include "jackdaw.metadata" (dict "root" . "labels" .Values.metrics.prometheusRule.labels) | nindent 2 }}
 spec:
   groups:
     - name: {{ include "jackdaw.fullname" . }}

@@ -4,8 +4,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ include "jackdaw.fullname" . }}
-  labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
+  {{- include "jackdaw.metadata" (dict "root" .) | nindent 2 }}
 rules:
   - apiGroups: [""]
     resources: [pods]
@@ -13,7 +12,7 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [get, list, watch]
-  {{- if or .Values.service.removeDeadPods .Values.primaryService.enabled }}
+  {{- if or .Values.service.removeDeadPods (include "jackdaw.hasPrimaryService" .) }}
   # For the labels that Services select. The list has every name that a pod of this release can have,
   # so that it also holds after `kubectl scale`.
   - apiGroups: [""]

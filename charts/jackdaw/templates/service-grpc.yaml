@@ -1,15 +1,11 @@
+{{- if .Values.protocols.grpc }}
 # gRPC has its own Service, because some proxies use HTTP/2 without TLS either for all ports of a
 # Service or for none.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "jackdaw.fullname" . }}-grpc
-  labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
-  {{- with .Values.grpcService.annotations }}
-  annotations:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "jackdaw.metadata" (dict "root" . "annotations" .Values.grpcService.annotations) | nindent 2 }}
 spec:
   type: {{ .Values.grpcService.type }}
   {{- if .Values.grpcService.headless }}
@@ -18,6 +14,9 @@ spec:
   {{- with .Values.service.trafficDistribution }}
   trafficDistribution: {{ . }}
   {{- end }}
+  {{- with .Values.service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
   selector:
     {{- include "jackdaw.clientSelector" . | nindent 4 }}
   ports:
@@ -25,3 +24,4 @@ spec:
       port: {{ ternary 50051 .Values.grpcService.port .Values.grpcService.headless }}
       targetPort: grpc
       appProtocol: {{ include "jackdaw.requiresTls" (dict "root" . "option" "grpcTls") | empty | ternary "kubernetes.io/h2c" "https" }}
+{{- end }}

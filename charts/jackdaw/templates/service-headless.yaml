@@ -4,9 +4,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "jackdaw.fullname" . }}-headless
-  labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
-    app.kubernetes.io/component: members
+  {{- include "jackdaw.metadata" (dict "root" . "labels" (dict "app.kubernetes.io/component" "members")) | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

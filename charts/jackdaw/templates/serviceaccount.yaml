@@ -3,12 +3,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ include "jackdaw.fullname" . }}
-  labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
-  {{- with .Values.serviceAccount.annotations }}
-  annotations:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "jackdaw.metadata" (dict "root" . "annotations" .Values.serviceAccount.annotations) | nindent 2 }}
 # The StatefulSet mounts the token itself. Other pods with this account do not get one by default.
 automountServiceAccountToken: false
 {{- end }}

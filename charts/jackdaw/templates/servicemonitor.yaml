@@ -3,13 +3,12 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ include "jackdaw.fullname" . }}
-  labels:
-    {{- include "jackdaw.labelsWith" (list . .Values.metrics.serviceMonitor.labels) | nindent 4 }}
+  {{- include "jackdaw.metadata" (dict "root" . "labels" .Values.metrics.serviceMonitor.labels) | nindent 2 }}
 spec:
   jobLabel: app.kubernetes.io/name
   namespaceSelector:
     matchNames:
-      - {{ .Release.Namespace }}
+      - {{ quote .Release.Namespace }}
   selector:
     matchLabels:
       {{- include "jackdaw.selectorLabels" . | nindent 6 }}
@@ -18,4 +17,8 @@ spec:
     - port: admin
       path: /metrics
       interval: {{ .Values.metrics.serviceMonitor.interval }}
+      {{- with .Values.metrics.serviceMonitor.relabelings }}
+      relabelings:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
 {{- end }}

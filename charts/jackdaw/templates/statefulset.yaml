@@ -3,15 +3,13 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ include "jackdaw.fullname" . }}
-  labels:
-    {{- include "jackdaw.labels" . | nindent 4 }}
+  {{- /* The next upgrade reads these annotations: see _helpers.tpl and _validate.tpl. */}}
+  {{- $recorded := dict "jackdaw/unsharded-databases" (include "jackdaw.unshardedDatabases" .) }}
   {{- $replicas := include "jackdaw.replicas" . }}
   {{- if not $replicas }}
-  # This manifest never had spec.replicas, so it can stay without. _helpers.tpl reads this
-  # annotation.
-  annotations:
-    jackdaw/replicas: left-out
+  {{- $_ := set $recorded "jackdaw/replicas" "left-out" }}
   {{- end }}
+  {{- include "jackdaw.metadata" (dict "root" . "annotations" (merge $recorded (.Values.workloadAnnotations | default dict))) | nindent 2 }}
 spec:
   {{- with $replicas }}
   replicas: {{ . }}
@@ -37,7 +35,7 @@ spec:
       labels:
         {{- include "jackdaw.selectorLabels" . | nindent 8 }}
         {{ include "jackdaw.serviceLabel" . }}: "true"
-        {{- if .Values.primaryService.enabled }}
+        {{- if include "jackdaw.hasPrimaryService" . }}
         {{ include "jackdaw.primaryLabel" . }}: "true"
         {{- end }}
         {{- with merge (dict) (.Values.podLabels | default dict) (.Values.commonLabels | default dict) }}
@@ -64,9 +62,20 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
+      {{- with .Values.runtimeClassName }}
+      runtimeClassName: {{ . }}
+      {{- end }}
+      {{- with .Values.dnsConfig }}
+      dnsConfig:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
       securityContext:
-        {{- toYaml .Values.podSecurityContext | nindent 8 }}
+        {{- include "jackdaw.podSecurityContext" . | nindent 8 }}
       topologySpreadConstraints:
+        {{- range .Values.topologySpreadConstraints }}
+        {{- $selector := dict "matchLabels" (include "jackdaw.selectorLabels" $ | fromYaml) }}
+        - {{- set (deepCopy .) "labelSelector" (.labelSelector | default $selector) | toYaml | nindent 10 }}
+        {{- else }}
         {{- $keys := list "kubernetes.io/hostname" }}
         {{- if .Values.topologySpread.zones }}
         {{- $keys = append $keys "topology.kubernetes.io/zone" }}
@@ -80,6 +89,7 @@ spec:
               {{- include "jackdaw.selectorLabels" $ | nindent 14 }}
           matchLabelKeys:
             - controller-revision-hash
+        {{- end }}
         {{- end }}
       {{- with .Values.extraInitContainers }}
       initContainers:
@@ -103,16 +113,26 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
+            {{- if .Values.protocols.http }}
             - name: http
               containerPort: 8080
+            {{- end }}
+            {{- if .Values.protocols.resp }}
             - name: resp
               containerPort: 6379
+            {{- end }}
+            {{- if .Values.protocols.cluster }}
             - name: resp-cluster
               containerPort: 6380
+            {{- end }}
+            {{- if .Values.protocols.text }}
             - name: text
               containerPort: 31337
+            {{- end }}
+            {{- if .Values.protocols.grpc }}
             - name: grpc
               containerPort: 50051
+            {{- end }}
             - name: gossip
               containerPort: 7946
             - name: gossip-udp
@@ -126,27 +146,19 @@ spec:
             httpGet:
               path: /startupz
               port: admin
-            periodSeconds: 1
-            timeoutSeconds: 1
             {{- /* The ports open after the data was read from disk. */}}
-            failureThreshold: {{ .Values.persistence.enabled | ternary 900 60 }}
-          # Waits for 90 s, because a restart empties the pod, and on a node without free CPU all
-          # pods can be slow at the same time. Other members take over the slots of a blocked member
-          # long before that.
+            {{- $threshold := include "jackdaw.hasVolumes" . | empty | ternary 60 900 }}
+            {{- merge (dict) .Values.startupProbe (dict "failureThreshold" $threshold) | toYaml | nindent 12 }}
           livenessProbe:
             httpGet:
               path: /livez
               port: admin
-            periodSeconds: 10
-            timeoutSeconds: 10
-            failureThreshold: 9
+            {{- toYaml .Values.livenessProbe | nindent 12 }}
           readinessProbe:
             httpGet:
               path: /readyz
               port: admin
-            periodSeconds: 2
-            timeoutSeconds: 1
-            failureThreshold: 2
+            {{- toYaml .Values.readinessProbe | nindent 12 }}
           {{- if ne (include "jackdaw.preStopSeconds" .) "0" }}
           lifecycle:
             preStop:
@@ -158,7 +170,7 @@ spec:
           volumeMounts:
             - name: tmp
               mountPath: /tmp
-            {{- if .Values.persistence.enabled }}
+            {{- if include "jackdaw.hasVolumes" . }}
             - name: data
               mountPath: /data
             {{- end }}
@@ -195,7 +207,7 @@ spec:
         - name: member-keys
           secret:
             secretName: {{ .name }}
-            {{- if .isOwn }}
+            {{- if .isOptional }}
             # Without this secret, the members accept everybody who reaches their ports.
             optional: true
             {{- end }}
@@ -241,15 +253,21 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
   {{- with .Values.persistence }}
-  {{- if .enabled }}
+  {{- if include "jackdaw.hasVolumes" $ }}
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: {{ .whenDeleted }}
     whenScaled: {{ .whenScaled }}
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
         labels:
           {{- include "jackdaw.selectorLabels" $ | nindent 10 }}
+        {{- with .annotations }}
+        annotations:
+          {{- toYaml . | nindent 10 }}
+        {{- end }}
       spec:
         accessModes:
           - {{ .accessMode }}

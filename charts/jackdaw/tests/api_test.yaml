@@ -23,35 +23,11 @@ tests:
       fullnameOverride: my-cache
     asserts:
       - equal: { path: metadata.name, value: my-cache }
-  - it: rejects an image with capital letters
-    set:
-      image.repository: Jackdaw
-    asserts:
-      - failedTemplate:
-          errorMessage: 'image.repository is Jackdaw, but must be lower-case letters and digits, with slashes, dots, hyphens and underscores between them; set the tag in image.tag'
-  - it: rejects a tag in the repository
-    set:
-      image.repository: caches/jackdaw:0.1.0
-    asserts:
-      - failedTemplate:
-          errorMessage: 'image.repository is caches/jackdaw:0.1.0, but must be lower-case letters and digits, with slashes, dots, hyphens and underscores between them; set the tag in image.tag'
   - it: accepts a registry with a port
     set:
       image.repository: registry.example.com:5000/caches/jack-daw_1.x
     asserts:
       - equal: { path: "spec.template.spec.containers[0].image", value: registry.example.com:5000/caches/jack-daw_1.x:dev }
-  - it: rejects a memory request above the limit
-    set:
-      resources: { requests: { memory: 768Mi }, limits: { memory: 512Mi } }
-    asserts:
-      - failedTemplate:
-          errorMessage: 'resources.requests.memory is 768Mi, but must not be above resources.limits.memory, which is 512Mi'
-  - it: rejects a CPU request above the limit
-    set:
-      resources: { requests: { cpu: 0.5 }, limits: { cpu: 250m } }
-    asserts:
-      - failedTemplate:
-          errorMessage: 'resources.requests.cpu is 0.5, but must not be above resources.limits.cpu, which is 250m'
   - it: requests as much memory as the limit by default
     set:
       resources.limits.memory: 4Gi
@@ -74,44 +50,6 @@ tests:
     asserts:
       - notExists: { path: "spec.template.spec.containers[0].resources.limits" }
       - equal: { path: spec.template.spec.imagePullSecrets, value: [{ name: everybody }] }
-  - it: rejects two volumes with the same name
-    set:
-      extraVolumes: [{ name: more, emptyDir: {} }, { name: more, emptyDir: {} }]
-    asserts:
-      - failedTemplate:
-          errorMessage: 'extraVolumes has more, but another volume already has this name'
-  - it: rejects a volume with the name of a volume of the chart
-    set:
-      extraVolumes: [{ name: member-keys, emptyDir: {} }]
-    asserts:
-      - failedTemplate:
-          errorMessage: 'extraVolumes has member-keys, but another volume already has this name'
-  - it: rejects a mount of an unknown volume
-    set:
-      extraVolumes: [{ name: more, emptyDir: {} }]
-      extraVolumeMounts: [{ name: mroe, mountPath: /more }]
-    asserts:
-      - failedTemplate:
-          errorMessage: 'extraVolumeMounts has mroe, but there is no such volume: the volumes are member-keys, more, tmp'
-  - it: rejects two mounts at the same path
-    set:
-      extraVolumeMounts: [{ name: tmp, mountPath: /tmp/ }]
-    asserts:
-      - failedTemplate:
-          errorMessage: 'extraVolumeMounts has /tmp/, where another volume is already mounted'
-  - it: rejects a second container with the name of the server
-    set:
-      extraContainers: [{ name: jackdaw, image: beside }]
-    asserts:
-      - failedTemplate:
-          errorMessage: 'extraContainers has jackdaw, but another container already has this name'
-  - it: rejects an init container with the name of another container
-    set:
-      extraContainers: [{ name: twice, image: a }]
-      extraInitContainers: [{ name: twice, image: a }]
-    asserts:
-      - failedTemplate:
-          errorMessage: 'extraInitContainers has twice, but another container already has this name'
   - it: rejects null for networkPolicy
     set:
       networkPolicy: null

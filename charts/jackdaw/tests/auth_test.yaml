@@ -7,6 +7,11 @@ templates:
 release:
   name: jackdaw
   namespace: caches
+kubernetesProvider:
+  scheme:
+    "v1/ServiceAccount": { gvr: { version: v1, resource: serviceaccounts }, namespaced: true }
+  objects:
+    - { apiVersion: v1, kind: ServiceAccount, metadata: { name: default, namespace: caches } }
 tests:
   - it: needs no login by default
     template: templates/statefulset.yaml

@@ -7,6 +7,8 @@ templates:
 release:
   name: jackdaw
   namespace: caches
+set:
+  members.existingSecret: keys
 tests:
   - it: writes no backups by default
     template: templates/backup.yaml

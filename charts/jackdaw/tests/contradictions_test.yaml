@@ -4,13 +4,6 @@ templates:
 release:
   name: jackdaw
 tests:
-  - it: rejects minReplicas above maxReplicas
-    set:
-      autoscaling.enabled: true
-      autoscaling.minReplicas: 10
-    asserts:
-      - failedTemplate:
-          errorMessage: 'autoscaling.minReplicas is 10, but must not be above autoscaling.maxReplicas, which is 9'
   - it: rejects a target in percent without a CPU request
     set:
       autoscaling: { enabled: true, targetCPUUtilizationPercentage: 70 }
@@ -52,31 +45,6 @@ tests:
     asserts:
       - failedTemplate:
           errorMessage: 'ingress.host and ingress.grpcHost are both a.example.com, but HTTP and gRPC need different host names'
-  - it: rejects the same port for two protocols
-    set:
-      service.textPort: 8080
-    asserts:
-      - failedTemplate:
-          errorMessage: 'service.port and service.textPort are both 8080, but they must differ'
-  - it: rejects a headless LoadBalancer
-    set:
-      grpcService.headless: true
-      grpcService.type: LoadBalancer
-    asserts:
-      - failedTemplate:
-          errorMessage: 'grpcService.headless is true, but grpcService.type is LoadBalancer: only a ClusterIP can be headless'
-  - it: rejects a store that is larger than the memory limit
-    set:
-      maxMemoryBytes: 1GiB
-    asserts:
-      - failedTemplate:
-          errorMessage: 'maxMemoryBytes is 1GiB, but resources.limits.memory is 768Mi, of which the server needs 140MiB without any entries: the kernel would kill a pod with a full store'
-  - it: rejects a variable for an option with its own value
-    set:
-      extraEnv: [{ name: JACKDAW_REPLICAS, value: "2" }]
-    asserts:
-      - failedTemplate:
-          errorMessage: 'extraEnv has JACKDAW_REPLICAS, but the chart has a value for it: set copies'
   - it: rejects replicas, which could mean pods or copies
     set:
       replicas: 5
@@ -104,18 +72,6 @@ tests:
       enabled: false
     asserts:
       - failedTemplate: { errorPattern: 'add `condition: jackdaw.enabled`' }
-  - it: rejects two variables with the same name
-    set:
-      extraEnv: [{ name: TZ, value: UTC }, { name: TZ, value: CET }]
-    asserts:
-      - failedTemplate:
-          errorMessage: 'extraEnv has TZ, which is already set: set it once, with the value of the chart if there is one'
-  - it: rejects a variable for one of the options in `options`
-    set:
-      extraEnv: [{ name: JACKDAW_MAX_CLIENTS, value: "2" }]
-    asserts:
-      - failedTemplate:
-          errorMessage: 'extraEnv has JACKDAW_MAX_CLIENTS, but the chart has a value for it: set options.maxClients'
   - it: rejects a pod label that the selectors use
     set:
       podLabels: { app.kubernetes.io/name: other }
@@ -141,22 +97,3 @@ tests:
     asserts:
       - failedTemplate:
           errorPattern: 'metrics.prometheusRule.disabled has JackdawHitRatio, but there is no such alert: the alerts are JackdawAbsent, JackdawMemberMissing'
-  - it: rejects externalTrafficPolicy for a ClusterIP
-    set:
-      service.externalTrafficPolicy: Local
-    asserts:
-      - failedTemplate:
-          errorMessage: 'service.externalTrafficPolicy is Local, but service.type is ClusterIP, which accepts no external traffic: use NodePort or LoadBalancer'
-  - it: rejects loadBalancerClass for a NodePort
-    set:
-      service.type: NodePort
-      service.loadBalancerClass: example.com/internal
-    asserts:
-      - failedTemplate:
-          errorMessage: 'service.loadBalancerClass is example.com/internal, but service.type is NodePort: only a LoadBalancer has a class'
-  - it: rejects loadBalancerSourceRanges for a ClusterIP
-    set:
-      service.loadBalancerSourceRanges: [10.0.0.0/8]
-    asserts:
-      - failedTemplate:
-          errorMessage: 'service.loadBalancerSourceRanges has 10.0.0.0/8, but service.type is ClusterIP: use the type LoadBalancer or networkPolicy.clients'

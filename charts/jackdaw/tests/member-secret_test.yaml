@@ -21,13 +21,7 @@ tests:
         - &account { apiVersion: v1, kind: ServiceAccount, metadata: { name: default, namespace: caches } }
     asserts:
       - matchRegex: { path: data.keys, pattern: "^[A-Za-z0-9+/]{59}=$" }
-      - equal: { path: metadata.annotations, value: { helm.sh/hook: "pre-install,pre-upgrade", jackdaw/verify: "on" } }
-  - it: does not reject pods without a key if an upgrade creates it
-    template: templates/member-secret.yaml
-    release: { upgrade: true }
-    kubernetesProvider: *empty
-    asserts:
-      - equal: { path: "metadata.annotations['jackdaw/verify']", value: "off" }
+      - equal: { path: metadata.annotations, value: { helm.sh/hook: "pre-install,pre-upgrade" } }
   - it: keeps the key that exists
     template: templates/member-secret.yaml
     release: { upgrade: true }
@@ -37,28 +31,23 @@ tests:
         - *account
         - apiVersion: v1
           kind: Secret
-          metadata: { name: jackdaw-members, namespace: caches, annotations: { jackdaw/verify: "off" } }
+          metadata: { name: jackdaw-members, namespace: caches }
           data: { keys: b2xk }
     asserts:
       - hasDocuments: { count: 0 }
-  - it: stays in the first phase until the second one is requested
-    template: templates/statefulset.yaml
-    release: { upgrade: true }
-    kubernetesProvider: *existing
-    asserts:
-      - contains: { path: "spec.template.spec.containers[0].env", content: { name: JACKDAW_MEMBER_VERIFY, value: "off" } }
-  - it: begins the second phase on request
-    template: templates/statefulset.yaml
-    release: { upgrade: true }
-    set: { members.verify: "on" }
-    kubernetesProvider: *existing
-    asserts:
-      - contains: { path: "spec.template.spec.containers[0].env", content: { name: JACKDAW_MEMBER_VERIFY, value: "on" } }
   - it: rejects pods without a key after a new installation
     template: templates/statefulset.yaml
     kubernetesProvider: *existing
     asserts:
       - contains: { path: "spec.template.spec.containers[0].env", content: { name: JACKDAW_MEMBER_VERIFY, value: "on" } }
+  - it: is required by pods with a login
+    template: templates/statefulset.yaml
+    set: { auth.enabled: true }
+    kubernetesProvider: *empty
+    asserts:
+      - equal:
+          path: spec.template.spec.volumes[1].secret
+          value: { secretName: jackdaw-members, defaultMode: 288, items: [{ key: keys, path: keys }] }
   - it: is not created if there is an existing secret
     template: templates/member-secret.yaml
     set: { members.existingSecret: flock }

@@ -28,7 +28,7 @@ tests:
       - matchRegexRaw: { pattern: "get secret jackdaw-auth" }
       - notMatchRegexRaw: { pattern: WARNING }
   - it: counts a copy for each pod with the values for a cache that is mostly read
-    values: [../ci/mostly-read-values.yaml]
+    values: [../ci/read-heavy-values.yaml]
     set:
       replicaCount: 7
     asserts:
@@ -41,7 +41,7 @@ tests:
       - matchRegexRaw: { pattern: 'more pods will hardly serve more requests' }
       - notMatchRegexRaw: { pattern: 'adds pods from' }
   - it: does not say so if every pod answers all reads
-    values: [../ci/mostly-read-values.yaml]
+    values: [../ci/read-heavy-values.yaml]
     set:
       autoscaling.enabled: true
     asserts:
@@ -101,7 +101,7 @@ tests:
       serviceAccount.name: ours
     asserts:
       - matchRegexRaw: { pattern: 'the service account ours the permissions get, list and watch' }
-  - it: shows the second phase after an upgrade that has created the member keys
-    release: { upgrade: true }
+  - it: warns while members without a key are accepted
+    set: { members.verify: "off" }
     asserts:
       - matchRegexRaw: { pattern: 'accept members without a key.*\n  helm --namespace caches upgrade jackdaw CHART .*--set members.verify=on' }

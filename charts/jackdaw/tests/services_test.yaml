@@ -39,7 +39,7 @@ tests:
       - equal: { path: spec.loadBalancerSourceRanges, value: [10.0.0.0/8] }
   - it: can keep clients in their zone
     templates: [templates/service.yaml, templates/service-grpc.yaml]
-    values: [../ci/mostly-read-values.yaml]
+    values: [../ci/read-heavy-values.yaml]
     asserts:
       - equal: { path: spec.trafficDistribution, value: PreferClose }
   - it: declares HTTP/2 for gRPC, for Gateways and for Traefik

@@ -31,12 +31,6 @@ tests:
     asserts:
       - failedTemplate:
           errorMessage: "stop.terminationGracePeriodSeconds is 44, but a stop needs 45: the sum of preStopSeconds, timeoutMs and 5 s"
-  - it: rejects a stop that ends before draining does
-    set:
-      stop.timeoutMs: 5000
-    asserts:
-      - failedTemplate:
-          errorMessage: "stop.timeoutMs is 5000, but must be above stop.drainMs, which is 5000"
   - it: restarts a pod only after 90 s without a response
     asserts:
       - isSubset:
@@ -138,7 +132,7 @@ tests:
     asserts:
       - notExists:
           path: spec.replicas
-      - equal: { path: metadata.annotations, value: { jackdaw/replicas: left-out } }
+      - equal: { path: 'metadata.annotations["jackdaw/replicas"]', value: left-out }
   - it: repeats the current number of pods when an autoscaler is added, because Kubernetes would set it to 1
     set:
       autoscaling.enabled: true
@@ -149,7 +143,7 @@ tests:
         - { apiVersion: apps/v1, kind: StatefulSet, metadata: { name: jackdaw, namespace: caches }, spec: { replicas: 5.0 } }
     asserts:
       - equal: { path: spec.replicas, value: 5 }
-      - notExists: { path: metadata.annotations }
+      - notExists: { path: 'metadata.annotations["jackdaw/replicas"]' }
   - it: also repeats the number 0
     set:
       autoscaling.enabled: true
@@ -170,7 +164,7 @@ tests:
         - { apiVersion: apps/v1, kind: StatefulSet, metadata: { name: jackdaw, namespace: caches, annotations: { jackdaw/replicas: left-out } }, spec: { replicas: 5.0 } }
     asserts:
       - notExists: { path: spec.replicas }
-      - equal: { path: metadata.annotations, value: { jackdaw/replicas: left-out } }
+      - equal: { path: 'metadata.annotations["jackdaw/replicas"]', value: left-out }
   - it: sets replicaCount without an autoscaler
     kubernetesProvider:
       scheme:
@@ -179,7 +173,7 @@ tests:
         - { apiVersion: apps/v1, kind: StatefulSet, metadata: { name: jackdaw, namespace: caches, annotations: { jackdaw/replicas: left-out } }, spec: { replicas: 5.0 } }
     asserts:
       - equal: { path: spec.replicas, value: 3 }
-      - notExists: { path: metadata.annotations }
+      - notExists: { path: 'metadata.annotations["jackdaw/replicas"]' }
   - it: spreads pods over nodes by default
     asserts:
       - lengthEqual:
@@ -356,12 +350,3 @@ tests:
       - equal:
           path: spec.template.spec.containers[0].startupProbe.failureThreshold
           value: 900
-  - it: passes the values for a cache that is mostly read to the server
-    values: [../ci/mostly-read-values.yaml]
-    asserts:
-      - contains:
-          path: spec.template.spec.containers[0].env
-          content: { name: JACKDAW_REPLICAS, value: all }
-      - contains:
-          path: spec.template.spec.containers[0].env
-          content: { name: JACKDAW_MAX_STALE_MS, value: "1000" }

@@ -13,7 +13,7 @@ tests:
       - equal: { path: spec.securityContext.runAsNonRoot, value: true }
   - it: finds the members by DNS, so that it also works after scaling
     asserts:
-      - equal: { path: "spec.containers[0].env", value: [{ name: MEMBERS, value: jackdaw-headless.caches.svc }, { name: CLI, value: /app/jackdaw-cli.js }] }
+      - contains: { path: "spec.containers[0].env", content: { name: MEMBERS, value: jackdaw-headless.caches.svc } }
   - it: has no text in its script that Kubernetes would replace as a variable
     asserts:
       - notMatchRegex: { path: "spec.containers[0].args[0]", pattern: '\$\(' }

@@ -71,17 +71,3 @@ tests:
     asserts:
       - failedTemplate:
           errorMessage: 'tls.existingSecret is certificate, but tls.certManager.enabled is true: set only one of them'
-  - it: rejects cert-manager without an issuer
-    template: templates/statefulset.yaml
-    set:
-      tls.certManager.enabled: true
-    asserts:
-      - failedTemplate:
-          errorMessage: 'tls.certManager.enabled is true, but tls.certManager.issuerRef has no name'
-  - it: rejects TLS on a port without a certificate
-    template: templates/statefulset.yaml
-    set:
-      options: { respTls: allow }
-    asserts:
-      - failedTemplate:
-          errorMessage: 'options.respTls is allow, but there is no certificate: set tls.existingSecret or tls.certManager'

@@ -1,7 +1,8 @@
 /**
  * Validates the rendered chart with the API server, and installs the example values of the chart.
  */
-import { globSync } from 'node:fs'
+import { globSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { basename } from 'node:path'
 import { run, runWords } from '../command.ts'
 import { CHART, inNamespace, Release } from '../helm.ts'
@@ -17,6 +18,7 @@ const OPTIONAL_KINDS = {
   PrometheusRule: 'prometheusrules.',
 }
 const VALUES = globSync(`${CHART}/ci/*-values.yaml`).sort()
+const VALIDATE = ['apply', '--dry-run=server', '--validate=strict', '--namespace', NAMESPACE, '--filename', '-']
 const RENDERINGS = [
   ...VALUES.map((file) => ({ name: basename(file), args: ['--values', file] })),
   // It excludes the ServiceMonitor of a values file.
@@ -41,10 +43,10 @@ export const judged: Scenario = {
             )
             continue
           }
-          const judge = ['apply', '--dry-run=server', '--validate=strict', '--namespace', NAMESPACE, '--filename', '-']
-          const accepted = await run('kubectl', judge, { input: rendered })
+          const accepted = await run('kubectl', VALIDATE, { input: rendered })
           note(`objects of ${name} that the API server accepts`, accepted.trim().split('\n').length)
         }
+        await judgeGeneratedNames()
       })
     } finally {
       for (const path of defined) await run('kubectl', ['delete', '--filename', path])
@@ -53,11 +55,11 @@ export const judged: Scenario = {
 }
 
 export const installedWithFiles: Scenario = {
-  name: "the chart's values for development, a cache and production install and pass helm test",
+  name: "the chart's values for development and with many features install and pass helm test",
   timeoutMs: 500_000,
   long: true,
   async run({ settings, note }) {
-    for (const file of VALUES.filter((path) => /(development|cache|production)-values/.test(path))) {
+    for (const file of VALUES.filter((path) => /(development|many-features)-values/.test(path))) {
       await inNamespace(settings, NAMESPACE, async () => {
         const release = new Release(settings, NAMESPACE)
         const startedAt = performance.now()
@@ -69,6 +71,24 @@ export const installedWithFiles: Scenario = {
       })
     }
   },
+}
+
+/** Renders the chart with a version as Flux sets it, and with the release names of previews. */
+async function judgeGeneratedNames(): Promise<void> {
+  const folder = mkdtempSync(`${tmpdir()}/jackdaw-chart-`)
+  const version = `1.2.3-rc.1+${'0a1b2c3d4e'.repeat(6)}`
+  try {
+    await run('helm', ['package', CHART, '--version', version, '--app-version', version, '--destination', folder])
+    for (const [release, values] of [
+      ['review-feature-checkout-with-saved-cards-and-a-123456', 'backup.enabled=true,persistence.annotations.a=b'],
+      ['12345', 'fullnameOverride=preview,service.type=NodePort,service.nodePort=30080,runtimeClassName=gvisor'],
+    ] as const) {
+      const args = [`${folder}/jackdaw-${version}.tgz`, '--namespace', NAMESPACE, `--set=profile=store,${values}`]
+      await run('kubectl', VALIDATE, { input: await run('helm', ['template', release, ...args]) })
+    }
+  } finally {
+    rmSync(folder, { recursive: true })
+  }
 }
 
 async function lackingKinds(): Promise<readonly string[]> {

@@ -13,7 +13,7 @@ import type { Context, Scenario } from '../scenario.ts'
 import { volumeValues, withoutVolumes } from './volumes.ts'
 
 const NAMESPACE = 'jackdaw-e2e-zero'
-const VALUES = `${CHART}/ci/sessions-and-queues-values.yaml`
+const VALUES = `${CHART}/ci/store-values.yaml`
 const KEYS = Array.from({ length: 1000 }, (_, i) => `session-${i}`)
 const STOP_DELAY_MS = 2_500
 /** The wait before the start of the first, the second and the third pod. */
@@ -30,7 +30,7 @@ export const scaledToZero: Scenario = {
     await inNamespace(settings, NAMESPACE, async () => {
       const release = new Release(settings, NAMESPACE)
       const { kube } = release
-      await release.install(settings.image, volumeValues('persistence', settings), VALUES)
+      await release.install(settings.image, [...volumeValues('persistence', settings), 'auth.enabled=true'], VALUES)
       const pods = await kube.pods()
       for (const late of pods) {
         // Each round has other values, so that an outdated copy does not pass.

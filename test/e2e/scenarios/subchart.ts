@@ -1,4 +1,4 @@
-/** A parent chart has this one as its dependency, with the values for sessions and queues. */
+/** A parent chart has this one as its dependency, with the profile store. */
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { run } from '../command.ts'
@@ -19,6 +19,7 @@ export const installedAsSubchart: Scenario = {
       ...imageTag(settings.image),
       `persistence.storageClass=${settings.storageClass}`,
       'persistence.size=1Gi',
+      'auth.enabled=true',
       'enabled=true',
     ].map((value) => `--set=redis.${value}`)
     const deploy = (...more: string[]): Promise<string> =>
@@ -53,7 +54,7 @@ function parentChart(): string {
   const folder = mkdtempSync(`${tmpdir()}/jackdaw-parent-`)
   cpSync(new URL('../parent-chart', import.meta.url), folder, { recursive: true })
   cpSync(CHART, `${folder}/charts/jackdaw`, { recursive: true })
-  const values = readFileSync(`${CHART}/ci/sessions-and-queues-values.yaml`, 'utf8')
+  const values = readFileSync(`${CHART}/ci/store-values.yaml`, 'utf8')
   writeFileSync(`${folder}/values.yaml`, `redis:\n${values.replace(/^(?=.)/gm, '  ')}`)
   return folder
 }

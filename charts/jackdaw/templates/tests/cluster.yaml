@@ -4,14 +4,14 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: {{ include "jackdaw.fullname" . }}-test
-  labels:
-    {{- include "jackdaw.labelsWith" (list . (include "jackdaw.testLabels" . | fromYaml)) | nindent 4 }}
-  annotations:
-    helm.sh/hook: test
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    # Newer versions of Helm print the log. Do not use `helm test --logs`: some versions ask for the
-    # log after the pod has been deleted, and then fail.
-    helm.sh/hook-output-log-policy: hook-succeeded,hook-failed
+  # Newer versions of Helm print the log. Do not use `helm test --logs`: some versions ask for the
+  # log after the pod has been deleted, and then fail.
+  {{- $hook := dict
+    "helm.sh/hook" "test"
+    "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded"
+    "helm.sh/hook-output-log-policy" "hook-succeeded,hook-failed"
+  }}
+  {{- include "jackdaw.metadata" (dict "root" . "labels" (include "jackdaw.testLabels" . | fromYaml) "annotations" $hook) | nindent 2 }}
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false
@@ -21,7 +21,7 @@ spec:
   {{- . | nindent 2 }}
   {{- end }}
   securityContext:
-    {{- toYaml .Values.podSecurityContext | nindent 4 }}
+    {{- include "jackdaw.podSecurityContext" . | nindent 4 }}
   containers:
     - name: test
       image: {{ include "jackdaw.image" . | quote }}
@@ -37,6 +37,8 @@ spec:
       env:
         - name: MEMBERS
           value: {{ include "jackdaw.fullname" . }}-headless.{{ .Release.Namespace }}.svc
+        - name: PROTOCOLS
+          value: {{ include "jackdaw.protocols" . }}
         - name: CLI
           value: /app/jackdaw-cli.js
         {{- with include "jackdaw.passwordVariable" . }}

@@ -1,8 +1,5 @@
-# For production: three copies in different zones, five to seven pods depending on the load, a
-# password, and a network policy.
+# Combines many values for tests. It is no recommendation.
 copies: 3
-auth:
-  enabled: true
 maxMemoryBytes: 256MiB
 options:
   evictionPolicy: allkeys-lfu
@@ -19,7 +16,20 @@ networkPolicy:
   enabled: true
   egress:
     enabled: true
+protocols:
+  text: false
+commonAnnotations:
+  owner: platform
+workloadAnnotations:
+  argocd.argoproj.io/sync-wave: "1"
+readinessProbe:
+  timeoutSeconds: 2
+dnsConfig:
+  options: [{ name: ndots, value: "3" }]
 service:
+  ipFamilyPolicy: PreferDualStack
+  labels:
+    tier: cache
   removeDeadPods: true
 grpcService:
   headless: true

@@ -1,22 +1,23 @@
-/** The chart's values for a cache that is mostly read, with a rolling update under load. */
+/** The profiles read-heavy and store, each with a rolling update under load. */
 import { CHART, withRelease } from '../helm.ts'
 import { requireKeys, writeKeys } from '../key-set.ts'
 import { type Kube, metricOf } from '../kube.ts'
 import type { Scenario } from '../scenario.ts'
-import { READS } from '../targets.ts'
+import { READS, WRITES } from '../targets.ts'
 import { underLoad } from '../under-load.ts'
+import { volumeValues, withoutVolumes } from './volumes.ts'
 
-const NAMESPACE = 'jackdaw-e2e-replica-reads'
+const NAMESPACE = 'jackdaw-e2e-profiles'
 const ROLL_SECONDS = 240
 /** Reads that a pod forwards while it starts or takes slots back. Without replicas, 2/3 are. */
 const MAX_FORWARDED_SHARE = 0.2
 
 export const rolledWithReplicaReads: Scenario = {
-  name: 'a rolling update with reads at replicas fails no request, and few reads are forwarded',
+  name: 'a rolling update of the profile read-heavy fails no request, and few reads are forwarded',
   timeoutMs: 600_000,
   long: true,
   async run(context) {
-    await withRelease(context, NAMESPACE, { file: `${CHART}/ci/mostly-read-values.yaml` }, async (release) => {
+    await withRelease(context, NAMESPACE, { file: `${CHART}/ci/read-heavy-values.yaml` }, async (release) => {
       const { kube, client, host } = release
       await writeKeys(client)
       await underLoad(context, { ...READS, name: 'GET at replicas', host }, () => kube.roll(ROLL_SECONDS))
@@ -25,6 +26,24 @@ export const rolledWithReplicaReads: Scenario = {
       const share = forwarded / (forwarded + (await sumOf(kube, 'jackdaw_local_requests_total')))
       context.note('share of forwarded reads since the pods started', share.toFixed(3))
       if (!(share <= MAX_FORWARDED_SHARE)) throw new Error(`${share} of the reads were forwarded`)
+    })
+  },
+}
+
+export const rolledAsStore: Scenario = {
+  name: 'a rolling update of the profile store fails no write, and an upgrade to a cache is refused',
+  timeoutMs: 600_000,
+  long: true,
+  leftOut: withoutVolumes,
+  async run(context) {
+    const values = ['profile=store', ...volumeValues('persistence', context.settings)]
+    await withRelease(context, NAMESPACE, { values }, async (release) => {
+      const { kube, client, host } = release
+      await writeKeys(client)
+      await underLoad(context, { ...WRITES, name: 'POST /set in a store', host }, () => kube.roll(ROLL_SECONDS))
+      const refusal = await release.beginUpgrade(['profile=cache']).catch(String)
+      if (!refusal?.includes('jackdaw backup')) throw new Error(`the upgrade to a cache returned ${refusal}`)
+      context.note('keys checked in the store', await requireKeys(client, 'after the rolling update'))
     })
   },
 }

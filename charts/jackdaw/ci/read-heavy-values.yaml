@@ -1,0 +1,4 @@
+profile: read-heavy
+zoneLabel: topology.kubernetes.io/zone
+service:
+  trafficDistribution: PreferClose

@@ -1,0 +1,66 @@
+suite: profiles
+templates:
+  - templates/NOTES.txt
+  - templates/service-primary.yaml
+  - templates/statefulset.yaml
+release:
+  name: jackdaw
+  namespace: caches
+set:
+  profile: store
+tests:
+  - it: gives a store volumes and the Service of the primary, and leaves its options to the server
+    asserts:
+      - { template: templates/service-primary.yaml, hasDocuments: { count: 1 } }
+      - template: templates/statefulset.yaml
+        isSubset: { path: "spec.volumeClaimTemplates[0]", content: { apiVersion: v1, kind: PersistentVolumeClaim } }
+      - template: templates/statefulset.yaml
+        contains: { path: &env "spec.template.spec.containers[0].env", content: { name: JACKDAW_PROFILE, value: store } }
+      - template: templates/statefulset.yaml
+        notContains: { path: *env, content: { name: JACKDAW_ACK }, any: true }
+  - it: lets each value override the profile
+    set: { copies: 2, persistence.enabled: false, primaryService.enabled: false }
+    asserts:
+      - { template: templates/service-primary.yaml, hasDocuments: { count: 0 } }
+      - { template: templates/statefulset.yaml, notExists: { path: spec.volumeClaimTemplates } }
+      - { template: templates/statefulset.yaml, contains: { path: *env, content: { name: JACKDAW_REPLICAS, value: "1" } } }
+  - it: runs a store of one pod with ack=local, and says so
+    set: { replicaCount: 1 }
+    asserts:
+      - { template: templates/statefulset.yaml, contains: { path: *env, content: { name: JACKDAW_ACK, value: local } } }
+      - { template: templates/NOTES.txt, matchRegexRaw: { pattern: "interrupts the service. The store has ack=local" } }
+  - it: refuses a store of two pods
+    template: templates/statefulset.yaml
+    set: { replicaCount: 2 }
+    asserts:
+      - failedTemplate: { errorPattern: cannot run with two pods }
+  - it: shows the capacity of a store, which is that of one pod
+    template: templates/NOTES.txt
+    set: { replicaCount: 5 }
+    asserts:
+      - matchRegexRaw: { pattern: "3 copies of each entry.\nProfile: store. Capacity: about 372 MiB" }
+  - it: shows the capacity of a cache
+    template: templates/NOTES.txt
+    set: { profile: cache }
+    asserts:
+      - matchRegexRaw: { pattern: "Profile: cache. Capacity: about 559 MiB" }
+  - it: refuses to turn an installed cache into a store, and names the steps
+    template: templates/statefulset.yaml
+    kubernetesProvider: &cache
+      scheme:
+        "apps/v1/StatefulSet": { gvr: { group: apps, version: v1, resource: statefulsets }, namespaced: true }
+        "v1/ServiceAccount": { gvr: { version: v1, resource: serviceaccounts }, namespaced: true }
+      objects:
+        - { apiVersion: v1, kind: ServiceAccount, metadata: { name: default, namespace: caches } }
+        - apiVersion: apps/v1
+          kind: StatefulSet
+          metadata: { name: jackdaw, namespace: caches, annotations: { jackdaw/unsharded-databases: none } }
+          spec: { replicas: 3.0 }
+    asserts:
+      - failedTemplate: { errorPattern: "from none to all.*jackdaw backup" }
+  - it: rolls an installed cache to read-heavy
+    template: templates/statefulset.yaml
+    set: { profile: read-heavy }
+    kubernetesProvider: *cache
+    asserts:
+      - contains: { path: *env, content: { name: JACKDAW_PROFILE, value: read-heavy } }

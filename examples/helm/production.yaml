@@ -1,0 +1,55 @@
+# Values for production that follow the checklist in docs/operating/security.md. They work with each
+# profile, and with Helm, Argo CD and Flux. The cluster needs cert-manager and the Prometheus
+# Operator. Replace the image, the issuer, the namespaces and the URL, and create the two secrets:
+#
+#   kubectl create secret generic jackdaw-members -n caches --from-literal=keys="$(openssl rand -base64 32)"
+#   kubectl create secret generic jackdaw-users -n caches --from-file=users.acl
+#
+# docs/guides/users.md shows a users.acl with a user for each application.
+profile: cache
+image:
+  repository: registry.example.com/jackdaw
+  tag: 0.2.0
+resources:
+  limits:
+    memory: 2Gi
+members:
+  existingSecret: jackdaw-members
+auth:
+  usersSecret: jackdaw-users
+tls:
+  certManager:
+    enabled: true
+    issuerRef: { name: internal-ca, kind: ClusterIssuer }
+protocols:
+  text: false
+  grpc: false
+service:
+  removeDeadPods: true
+networkPolicy:
+  enabled: true
+  clients:
+    - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: shop } }
+  monitoring:
+    - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
+metrics:
+  serviceMonitor:
+    enabled: true
+  prometheusRule:
+    enabled: true
+    runbookBaseUrl: https://git.example.com/jackdaw/docs/operating/runbooks
+extraObjects:
+  - |
+    apiVersion: monitoring.coreos.com/v1
+    kind: PrometheusRule
+    metadata:
+      name: {{ include "jackdaw.fullname" . }}-access
+      namespace: {{ quote .Release.Namespace }}
+    spec:
+      groups:
+        - name: access
+          rules:
+            - alert: JackdawLoginsFailing
+              expr: sum(increase(jackdaw_logins_total{namespace="{{ .Release.Namespace }}",result="failed"}[10m])) > 10
+            - alert: JackdawRequestsDenied
+              expr: sum(increase(jackdaw_denied_total{namespace="{{ .Release.Namespace }}"}[10m])) > 10
