@@ -127,7 +127,9 @@ test('JSON is stored and parsed, and the error for another value names the key',
     assert.is(await client.getEntry('nothing'), null)
     assert.equal(await client.getJson('k'), { list: [1, null], text: 'ü' })
     assert.is(await client.getJson('nothing'), null)
-    await client.set('text', 'secret')
+    await client.set('zip', '10115')
+    assert.equal([await client.getJson('zip'), await client.getOrSetJson('zip', () => '')], ['10115', '10115'])
+    await client.set('text', Buffer.from('secret\xff', 'latin1'))
     const error = await errorOf(client.getJson('text'))
     assert.instance(error, NotJsonError)
     assert.match(error.message, '`text`')
@@ -188,7 +190,7 @@ test('several JSON values are set, read and searched', () =>
       users.slice(0, 4).map(([key, user]) => [key, Buffer.from(JSON.stringify(user))]),
     )
     await client.set('user:text', 'not JSON')
-    assert.instance(await errorOf(listOf(client.searchJson())), NotJsonError)
+    assert.equal(await listOf(client.searchJson({ prefix: 'user:t' })), [['user:text', 'not JSON']])
   }))
 
 test('deleteByPrefix deletes all pages and nothing else', () =>
@@ -488,7 +490,7 @@ test('a load that returns nothing is an error', () =>
       assert.match(error.message, message)
     }
     assert.match((await errorOf(client.getOrSetJson('k', () => undefined))).message, 'undefined cannot be stored')
-    assert.ok(server.heard.every((command) => command === '1 GET k'))
+    assert.ok(server.heard.every((command) => /^1 GET(ENTRY)? k$/.test(command)))
   }))
 
 test('getOrCompute waits for a silent member at each step, as in a failover', () => {

@@ -40,12 +40,18 @@ test('TLS is on with the scheme or the option', () => {
 test('an address can be a URL, and an error does not repeat its password', () => {
   const { addresses, tls } = readOptions({ addresses: ['redis://a:1', 'redis://b/', 'c'] })
   assert.equal([addresses.map(({ text }) => text), tls], [['a:1', 'b:6379', 'c:6379'], null])
-  for (const url of ['redis://u:secret@a:1', 'rediss://:secret@a', 'secret@a']) {
+  const full = readOptions({ addresses: ['redis://web:p%2F@ss@[::1]:7/3'] })
+  assert.equal(
+    [full.addresses[0]?.text, full.auth, full.database],
+    ['[::1]:7', { username: 'web', password: 'p/@ss' }, 3],
+  )
+  assert.equal(readOptions({ addresses: ['rediss://:pw@a'] }).auth, { password: 'pw' })
+  for (const url of ['redis://u:secret@a:x', 'rediss://a?password=secret', 'secret@a']) {
     for (const options of [{ addresses: [url] }, url as ClientOptions]) {
       assert.throws(
         () => readOptions(options),
         (error: Error) =>
-          /option `auth`|options are an object/.test(error.message) && !error.message.includes('secret'),
+          /valid address|have the form|options are an object/.test(error.message) && !error.message.includes('secret'),
       )
     }
   }
@@ -62,7 +68,7 @@ test('invalid numbers and contradictions are rejected with a message', () => {
     [{ address: 'here:6379' } as ClientOptions, /unknown option `address`/],
     ['here:6379' as ClientOptions, /options are an object, not a string/],
     [{ addresses: [undefined as never] }, /addresses must be a list of 1 to/],
-    [{ addresses: ['redis://a/1'] }, /is not a valid address/],
+    [{ addresses: ['redis://a/1', 'b'] }, /the same user, password and database/],
     [{ addresses: ['a/1'] }, /is not a valid address/],
     [{ auth: { user: 'web', password: 'p' } as never }, /unknown option `user`/],
     [{ auth: { password: undefined as never } }, /auth.password must be a string/],

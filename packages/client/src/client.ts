@@ -14,7 +14,7 @@
  */
 import { OutcomeUnknownError, ServerError } from './errors.ts'
 import { parseInfo, type ServerInfo } from './info.ts'
-import { parseJson, toJson } from './json.ts'
+import { jsonTextOf, parseJson, toJson } from './json.ts'
 import { type JsonLoadOptions, type LoadCounters, type LoadOptions, Loads, loadedBytes } from './loads.ts'
 import { NearCache } from './near-cache.ts'
 import {
@@ -126,13 +126,17 @@ export class JackdawClient {
    */
   async get(key: Key, options: CallOptions = {}): Promise<Buffer | null> {
     if (this.#near?.covers(key) !== true) return bytesOrNull(await this.#read(key, ['GET', key], options))
+    return (await this.#nearOrStored(key, options))?.value ?? null
+  }
+
+  #nearOrStored(key: Key, options: CallOptions): Promise<StoredEntry | null> {
+    if (this.#near?.covers(key) !== true) return this.getEntry(key, options)
     const { signal, ...shared } = checkObject(options)
     checkSignal(signal)
-    const entry = await untilAborted(
+    return untilAborted(
       this.#near.read(key, () => this.getEntry(key, shared)),
       signal,
     )
-    return entry?.value ?? null
   }
 
   /**
@@ -148,16 +152,16 @@ export class JackdawClient {
   }
 
   /**
-   * Returns the parsed JSON value, or null if the key does not exist. `T` is not checked. Rejects
-   * with `NotJsonError`.
+   * Returns the parsed JSON value, or null if the key does not exist. `T` is not checked. A value
+   * that was stored as text is returned as a string. Rejects with `NotJsonError` for other bytes.
    *
    * @example
    * await cache.setJson('user:7', { name: 'Ada' })
    * console.log(await cache.getJson('user:7')) // { name: 'Ada' }
    */
   async getJson<T = unknown>(key: Key, options: CallOptions = {}): Promise<T | null> {
-    const value = await this.get(key, options)
-    return value === null ? null : parseJson<T>(key, value)
+    const entry = await this.#nearOrStored(key, options)
+    return entry === null ? null : parseJson<T>(key, jsonTextOf(entry))
   }
 
   /**
@@ -219,7 +223,7 @@ export class JackdawClient {
     const tagged = tags === undefined ? ['KEEPTAGS'] : tagWords(tags)
     for (;;) {
       const entry = await this.getEntry(key, call)
-      const value = await change(entry === null ? null : parseJson<T>(key, entry.value))
+      const value = await change(entry === null ? null : parseJson<T>(key, jsonTextOf(entry)))
       const condition = entry === null ? ['NX'] : ['IFVERSION', entry.version]
       const command = [
         'SETJSON',
@@ -505,7 +509,7 @@ export class JackdawClient {
   }
 
   /**
-   * Same as `searchEntries` for JSON. Rejects with `NotJsonError` if a value is not JSON.
+   * Same as `searchEntries` with the values of `getJson`. Collections are left out.
    *
    * @example
    * await cache.setJson('user:7', { name: 'Ada' })
@@ -515,7 +519,20 @@ export class JackdawClient {
   async *searchJson<T = unknown>(
     options: SearchOptions = {},
   ): AsyncGenerator<[key: string, value: T], void, undefined> {
-    for await (const [key, value] of this.searchEntries(options)) yield [key, parseJson<T>(key, value)]
+    const { signal, timeoutMs } = checkObject(options)
+    // SEARCH does not say whether a value is text or JSON, so each entry is read by itself.
+    const read = (key: Buffer): Promise<StoredEntry | null> =>
+      this.getEntry(key, { signal, timeoutMs }).catch((error) => {
+        if (error instanceof ServerError && error.message.startsWith('WRONGTYPE')) return null
+        throw error
+      })
+    for await (const keys of search(this.#sender, options, false)) {
+      for (let at = 0; at < keys.length; at += CALLS_AT_A_TIME) {
+        const some = keys.slice(at, at + CALLS_AT_A_TIME)
+        for (const [i, entry] of (await Promise.all(some.map(read))).entries())
+          if (entry !== null) yield [String(some[i]), parseJson<T>(String(some[i]), jsonTextOf(entry))]
+      }
+    }
   }
 
   /**

@@ -1,5 +1,14 @@
 /** Conversion of JSON values to and from text. */
+import { isUtf8 } from 'node:buffer'
 import { NotJsonError } from './errors.ts'
+import type { StoredEntry } from './reply-shape.ts'
+
+/**
+ * Returns the value as JSON text. A value that was stored as text becomes a string, as over HTTP.
+ */
+export function jsonTextOf({ json, value }: StoredEntry): Buffer {
+  return json || !isUtf8(value) ? value : Buffer.from(JSON.stringify(value.toString()))
+}
 
 /**
  * Serializes a value as JSON. Throws `TypeError` for values that JSON does not support:

@@ -10,6 +10,7 @@
 
 import { type Clock, MAX_TIMER_MS } from './clock.ts'
 import { JackdawError, TimeoutError } from './errors.ts'
+import { jsonTextOf } from './json.ts'
 import type { NearCache } from './near-cache.ts'
 import { checkObject, checkSignal, checkWhole, expiryWords, refuseUnknown, tagWords } from './options.ts'
 import { arrayOf, bytesOrNull, entryOrNull, type StoredEntry } from './reply-shape.ts'
@@ -133,7 +134,9 @@ export class Loads {
     const load: Load = { key, compute, command, leaseMs, waitMs, timeoutMs }
     const id = idOf(key)
     const fetch = async (written: AbortSignal, seal: () => void): Promise<Buffer> => {
-      const found = await this.#lookUp(load, refreshMs > 0).catch(leaseMs > 0 ? timeoutAsNull : noError)
+      const found = await this.#lookUp(load, refreshMs > 0 || name === 'SETJSON').catch(
+        leaseMs > 0 ? timeoutAsNull : noError,
+      )
       if (found === undefined) this.#failedLookUps++
       if (found === null && leaseMs > 0) {
         // Stop sharing this load as soon as the computation starts, because another process may
@@ -152,7 +155,7 @@ export class Loads {
       // still valid.
       if (found.ttlMs < refreshMs && !isMissing(found.value))
         this.#refreshes.fly(id, (signal) => this.#refresh(load, refreshMs, found.version, signal), tags).catch(() => {})
-      return found.value
+      return name === 'SETJSON' ? jsonTextOf(found) : found.value
     }
     return untilAborted(this.#flights.fly(id, fetch, tags), signal)
   }

@@ -1,7 +1,7 @@
 /**
  * The client's options and their defaults. Invalid options throw a `RangeError` or a `TypeError`.
  */
-import { type Address, parseAddress } from './address.ts'
+import { type Address, parseAddress, settingsOfUrls } from './address.ts'
 import { type Clock, MAX_TIMER_MS, type Random, systemClock, systemRandom } from './clock.ts'
 
 export interface Credentials {
@@ -45,9 +45,10 @@ export interface FinishedCall {
 
 export interface ClientOptions {
   /**
-   * The addresses to connect to, as `host:port` or `redis://host:port`. Each can be the address of
-   * any member, or of the cluster's Kubernetes Service. `rediss://` turns TLS on for all
-   * connections, and must be used for all addresses or none. Default `127.0.0.1:6379`.
+   * The addresses to connect to, as `host:port` or `redis://user:password@host:port/database`. The
+   * options `auth` and `database` take precedence. Each can be the address of any member, or of the
+   * cluster's Kubernetes Service. `rediss://` turns TLS on for all connections, and must be used
+   * for all addresses or none. Default `127.0.0.1:6379`.
    */
   readonly addresses?: readonly string[]
   /**
@@ -150,7 +151,7 @@ export function readOptions(options: ClientOptions): Settings {
     near = [],
     nearMaxBytes = 64 * 1024 * 1024,
     onCall = null,
-    database = 0,
+    database,
     clusterNode = false,
     clock = systemClock,
     random = systemRandom,
@@ -185,6 +186,7 @@ export function readOptions(options: ClientOptions): Settings {
   if (near.length > 0 && maxStaleMs) throw new RangeError('near and maxStaleMs exclude each other')
   const limitMs = maxStaleMs ?? (near.length > 0 ? 0 : null)
   if (typeof zone !== 'string') throw new TypeError('zone must be a string')
+  const url = settingsOfUrls(addresses)
   return {
     addresses: addresses.map(parseAddress),
     connectTimeoutMs: checkWhole('connectTimeoutMs', connectTimeoutMs, 1, MAX_TIMER_MS),
@@ -192,11 +194,11 @@ export function readOptions(options: ClientOptions): Settings {
     maxPending: checkWhole('maxPending', maxPending, 1, 10_000_000),
     maxStaleMs: limitMs === null ? null : checkWhole('maxStaleMs', limitMs, 0, 86_400_000),
     zone: zone || null,
-    database: checkWhole('database', database, 0, 65_535),
+    database: checkWhole('database', database ?? url.database ?? 0, 0, 65_535),
     clusterNode,
     near,
     nearMaxBytes: checkWhole('nearMaxBytes', nearMaxBytes, 0, Number.MAX_SAFE_INTEGER),
-    auth: auth === null ? null : checkAuth(auth),
+    auth: auth === null ? (url.auth ?? null) : checkAuth(auth),
     tls: tls ?? (withScheme > 0 ? {} : null),
     ack,
     onCall,
