@@ -86,6 +86,7 @@ export function addKeyCommands(shell: Shell): void {
     .action(withClient<SetOptions>(shell, set, acknowledged))
 
   databaseCommand(shell, 'delete [keys...]', 'delete keys; exit code 1 if none existed')
+    .alias('del')
     .option('--key <key>', 'delete one key; exit code 0 even if it did not exist')
     .addOption(ackOption())
     .action(withClient<DeleteOptions>(shell, remove, acknowledged))

@@ -64,7 +64,7 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
   try {
     refuseHostOption(program, argv)
     if (argv.length === 0) await terminal.write(FIRST_STEPS)
-    else await program.parseAsync([...argv], { from: 'user' })
+    else await program.parseAsync(commandFirst(program, argv), { from: 'user' })
     return shell.exitCode
   } catch (error) {
     const code = exitCodeOf(error)
@@ -72,6 +72,17 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
     if (!(error instanceof CommanderError)) complain(terminal, error as Error, argv.includes('--json'))
     return code
   }
+}
+
+/** Moves the options before a command behind it, because `redis-cli` takes them first. */
+function commandFirst(program: Command, argv: readonly string[]): string[] {
+  const options = program.commands.flatMap((command) => command.options)
+  for (let at = 0; at < argv.length; at++) {
+    const word = argv[at] as string
+    if (!word.startsWith('-')) return [word, ...argv.toSpliced(at, 1)]
+    if (options.some(({ short, long, required }) => required && (word === short || word === long))) at++
+  }
+  return [...argv]
 }
 
 /**

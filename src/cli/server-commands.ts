@@ -1,8 +1,13 @@
 /** Commands for servers: `start`, `ping`, `stats`, `flush` and `invalidate`. */
 import { launch } from '../launcher/launch.ts'
 import { EXIT, type ExitCode, UsageError } from './exit-code.ts'
-import { clientCommand, databaseCommand, type Session, type Shell, withClient } from './session.ts'
+import { wholeNumber } from './number-argument.ts'
+import { clientCommand, databaseCommand, MAX_DATABASE, type Session, type Shell, withClient } from './session.ts'
 import type { Terminal } from './terminal.ts'
+
+interface FlushOptions {
+  readonly yes?: true
+}
 
 interface InvalidateOptions {
   readonly tags?: readonly string[]
@@ -12,7 +17,7 @@ interface InvalidateOptions {
 export function addServerCommands(shell: Shell): void {
   shell.program
     .command('start')
-    .description('start a server; `jackdaw start --help` lists its options')
+    .description('start a server; `jackdaw start -h` lists its options')
     .argument('[options...]')
     .helpOption(false)
     .allowUnknownOption()
@@ -20,9 +25,10 @@ export function addServerCommands(shell: Shell): void {
 
   clientCommand(shell, 'ping', 'check whether a server responds').action(withClient(shell, ping))
   clientCommand(shell, 'stats', 'print information and statistics of one member').action(withClient(shell, stats))
-  clientCommand(shell, 'flush', 'delete all keys of all databases; asks for confirmation in a terminal')
-    .option('-y, --yes', 'do not ask for confirmation')
-    .action(withClient<{ readonly yes?: true }>(shell, flush))
+  clientCommand(shell, 'flush', 'delete all keys of all databases')
+    .option('-n, --database <n>', 'only this database', wholeNumber(0, MAX_DATABASE))
+    .option('-y, --yes', 'do not ask for confirmation; required without a terminal')
+    .action(withClient<FlushOptions>(shell, flush))
   databaseCommand(shell, 'invalidate', 'delete all keys with a prefix or a tag')
     .argument('[prefix]')
     .option('--tags <tags...>', 'the keys with any of these tags, instead of a prefix')
@@ -61,13 +67,16 @@ async function stats({ client, terminal, json }: Session<unknown>): Promise<Exit
   return EXIT.ok
 }
 
-async function flush({ client, terminal, json, options }: Session<{ readonly yes?: true }>): Promise<ExitCode> {
-  if (!options.yes && terminal.interactive && !(await terminal.confirm('Delete all keys?'))) {
+async function flush({ client, terminal, json, options, database }: Session<FlushOptions>): Promise<ExitCode> {
+  const keys = `all keys of ${database === null ? 'all databases' : `database ${database}`}`
+  if (!options.yes && !terminal.interactive) throw new UsageError(`flush deletes ${keys}: add --yes to confirm`)
+  if (!options.yes && !(await terminal.confirm(`Delete ${keys}?`))) {
     terminal.say('nothing was deleted')
     return EXIT.negative
   }
-  await client.flush()
+  await (database === null ? client.flush() : client.command(['FLUSHDB'], { idempotent: true }))
   if (json) await terminal.writeJson({ flushed: true })
+  else terminal.say(`deleted ${keys}`)
   return EXIT.ok
 }
 
@@ -80,6 +89,7 @@ async function invalidate({
 }: Session<InvalidateOptions>): Promise<ExitCode> {
   const prefix = operands[0] as string | undefined
   if ((prefix === undefined) === (options.tags === undefined)) throw new UsageError('give either a prefix or --tags')
+  if (prefix?.endsWith('*')) terminal.say('a prefix is not a pattern, so * matches only itself: leave it out')
   const group = prefix === undefined ? ['TAG', ...(options.tags ?? [])] : ['PREFIX', prefix]
   const words = ['INVALIDATE', ...(options.dryRun ? ['DRYRUN'] : []), ...group]
   const reply = await client.command(words, { idempotent: true })

@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { type Command, type CommandOptions, Option } from 'commander'
+import { settingsOfUrls } from '../../packages/client/src/address.ts'
 import {
   type Acknowledgement,
   type ClientOptions,
@@ -20,6 +21,8 @@ export interface Session<Options> {
   /** Opens another client with some options changed. The client is closed when the command ends. */
   readonly openClient: (changes?: ClientOptions) => JackdawClient
   readonly terminal: Terminal
+  /** The database that `--database` or a URL names. `null` if neither does. */
+  readonly database: number | null
   /** Whether to print JSON. */
   readonly json: boolean
   readonly options: Options
@@ -53,7 +56,7 @@ const DEFAULT_TIMEOUT_MS = 5000
  * The highest database number that the client accepts. A Redis server can have more databases than
  * Jackdaw.
  */
-const MAX_DATABASE = 65_535
+export const MAX_DATABASE = 65_535
 
 /**
  * Adds a command that connects to a server, with the options that all such commands share. `name`
@@ -64,10 +67,12 @@ export function clientCommand(shell: Shell, name: string, summary: string, optio
     shell.program
       .command(name, options)
       .description(summary)
+      .option('--json', 'print JSON')
+      .optionsGroup('Connection:')
       .addOption(
         new Option(
           '-a, --address <host:port>',
-          'address of a member or Service; repeat it or separate several by commas (default: 127.0.0.1:6379)',
+          'address or redis:// URL of a member or Service; repeat it or separate several by commas (default: 127.0.0.1:6379)',
         )
           .env('JACKDAW_ADDRESSES')
           .argParser((text: string, earlier: readonly string[] = []) => [...earlier, ...listOf(text)]),
@@ -89,7 +94,7 @@ export function clientCommand(shell: Shell, name: string, summary: string, optio
           .argParser(readDuration)
           .default(DEFAULT_TIMEOUT_MS, '5s'),
       )
-      .option('--json', 'print JSON')
+      .optionsGroup('Options:')
   )
 }
 
@@ -133,9 +138,11 @@ export function withClient<Options>(
   return async (...parameters) => {
     const command = parameters.at(-1) as Command
     const common = command.opts<CommonOptions>()
-    const { address, timeout, database = 0, json = false } = common
+    const { address, timeout, json = false } = common
+    const url = settingsOfUrls(address ?? [])
+    const database = common.database ?? url.database ?? null
     const options = command.opts() as Options
-    const credentials = credentialsOf(common)
+    const credentials = url.auth ?? credentialsOf(common)
     const tls = tlsOf(common)
     const clients: JackdawClient[] = []
     const openClient = (changes: ClientOptions = {}): JackdawClient => {
@@ -146,7 +153,7 @@ export function withClient<Options>(
         ...auth,
         ...tls,
         requestTimeoutMs: timeout,
-        database,
+        database: database ?? 0,
         ...own(options),
         ...changes,
       })
@@ -159,6 +166,7 @@ export function withClient<Options>(
         client,
         openClient,
         terminal: shell.terminal,
+        database,
         json,
         options,
         operands: command.processedArgs,

@@ -25,7 +25,7 @@ test('JSON stays JSON and strings stay strings, without a changed digit', async 
     assert.is(before, body)
     const file = join(folder, 'dump')
     assert.is((await jackdaw(['export', file], { addresses })).stderr, '5 exported\n')
-    assert.is((await jackdaw(['flush'], { addresses })).code, 0)
+    assert.is((await jackdaw(['flush', '--yes'], { addresses })).code, 0)
     assert.is((await call(port, '/')).text, '{}')
     assert.is((await jackdaw(['import', file], { addresses })).stderr, '5 imported\n')
     assert.is((await call(port, '/')).text, before)

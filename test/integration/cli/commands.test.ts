@@ -133,7 +133,7 @@ test('--json prints results and errors as JSON', () =>
     assert.equal(await json('stats'), { server: { jackdaw_version: '0.1.0' }, keyspace: { db0: 'keys=1' } })
     assert.is(((await json('ping')) as { answered: boolean }).answered, true)
     assert.equal(await json('delete k'), { deleted: 1 })
-    assert.equal(await json('flush'), { flushed: true })
+    assert.equal(await json('flush --yes'), { flushed: true })
     await server.close()
     const failed = await cli('get k --json')
     assert.equal([failed.code, failed.stdout, JSON.parse(failed.stderr).error.code], [4, '', 'UNREACHABLE'])
@@ -164,13 +164,19 @@ test('ping and stats print the state of the server', () =>
     assert.is((await cli('stats')).stdout, 'server\n  jackdaw_version  0.1.0\nkeyspace\n  db0  keys=1\n')
   }))
 
-test('flush does not ask for confirmation without a terminal', () =>
+test('flush needs --yes without a terminal, and says what it has deleted', () =>
   scene(async ({ cli, entries }) => {
-    for (const args of ['flush', 'flush --yes']) {
-      put(entries, { k: 'v' })
-      assert.equal(outcome(await cli(args)), [0, '', ''])
-      assert.is(entries.size, 0)
-    }
+    put(entries, { k: 'v' })
+    assert.equal([(await cli('flush')).code, entries.size], [2, 1])
+    assert.equal(outcome(await cli('flush --yes')), [0, '', 'deleted all keys of all databases\n'])
+    assert.is(entries.size, 0)
+  }))
+
+test('options and a URL may come before the command', () =>
+  scene(async ({ entries, server }) => {
+    put(entries, { k: 'v' })
+    assert.is((await jackdaw(['-a', `redis://${server.address}/0`, 'del', 'k'])).code, 0)
+    assert.is(entries.size, 0)
   }))
 
 test('invalidate deletes the keys with a prefix, and counts them in a dry run', () =>
