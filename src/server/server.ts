@@ -221,6 +221,8 @@ export class Server {
       clusterInfo: node.clusterInfo,
       topology: node.cache.topology,
       version,
+      profile: options.profile,
+      isSharded: options.unshardedDatabases !== 'all',
       replicas: options.replicas,
       maxStaleMs: options.maxStaleMs,
       bounds: LATENCY_BOUNDS,
@@ -301,6 +303,8 @@ export class Server {
     await this.#close()
     if (wasSingle && isSingle()) this.#logger.info({}, 'stopped')
     else if (all) this.#logger.info({ all }, 'stopped: all slots transferred')
+    else if (this.#persistence !== null)
+      this.#logger.info({ all }, 'stopped: the remaining slots stay in the data directory')
     else this.#logger.warn({ all }, 'stopped: some slots could not be transferred')
     return all
   }

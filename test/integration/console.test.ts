@@ -127,6 +127,35 @@ test('a key that was changed by somebody else can be loaded again', async ({ bro
   await browser.until('document.querySelector(".value pre")?.innerText === "newer"')
 })
 
+test('New key creates a key, and does not replace one', async ({ browser, url, member }) => {
+  await openKey(browser, url, 'cart:')
+  await browser.click('.new')
+  await browser.until('document.querySelector("dialog[open]") !== null')
+  await browser.type('[name=key]', 'cart:2')
+  await browser.type('[name=value]', 'typed')
+  await browser.click('dialog[open] .main')
+  await browser.until('document.querySelector("dialog[open] .bad").innerText.includes("exists already")')
+  assert.equal(await violations(browser), [])
+  await browser.type('[name=key]', 'made/here')
+  await browser.click('dialog[open] .main')
+  await browser.until('document.querySelector(".value pre")?.innerText === "typed"')
+  assert.is((await call(member.ports.http, '/get/made/here')).text, '"typed"')
+  await call(member.ports.http, '/delete', { body: '["made/here"]' })
+  browser.complaints.length = 0
+})
+
+test('a stream shows its groups with their pending entries and their lag', async ({ browser, url, member }) => {
+  const commands = [
+    'XGROUP CREATE jobs mail $ MKSTREAM',
+    ...Array(5).fill('XADD jobs * to ada'),
+    'XREADGROUP GROUP mail w COUNT 2 STREAMS jobs >',
+  ]
+  await call(member.ports.http, '/pipeline', { body: JSON.stringify(commands.map((command) => command.split(' '))) })
+  await openKey(browser, url, 'jobs')
+  assert.equal(await browser.texts('.ranks td'), ['mail', '1', '2', '3'])
+  await call(member.ports.http, '/delete', { body: '["jobs"]' })
+})
+
 test('an edit changes neither other numbers, nor line ends, nor the time of the expiry', async ({
   browser,
   url,

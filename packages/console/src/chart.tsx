@@ -45,7 +45,7 @@ const HEIGHT = 104
 const AXIS_WIDTH = 52
 const NAME_WIDTH = 48
 const NAME_HEIGHT = 13
-const TICK_MS = 5 * 60_000
+const MINUTE_MS = 60_000
 const FONT = '11px Inter, system-ui, -apple-system, "Segoe UI", sans-serif'
 
 export function Chart(props: ChartProps): JSX.Element {
@@ -107,8 +107,9 @@ function optionsOf(element: HTMLElement, latest: { readonly current: ChartProps 
         gap: 4,
         grid: { show: false },
         splits: (_plot, _axis, from, to) => {
-          const first = Math.ceil((from + TICK_MS / 5) / TICK_MS) * TICK_MS
-          return [0, 1, 2, 3].map((i) => first + i * TICK_MS).filter((ms) => ms <= to - TICK_MS / 10)
+          const tickMs = Math.ceil((to - from) / 3 / MINUTE_MS) * MINUTE_MS
+          const first = Math.ceil((from + (to - from) / 15) / tickMs) * tickMs
+          return [0, 1, 2, 3].map((i) => first + i * tickMs).filter((ms) => ms <= to - (to - from) / 30)
         },
         values: (_plot, splits) => splits.map((ms) => clock(ms, false)),
       },

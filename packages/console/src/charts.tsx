@@ -1,4 +1,4 @@
-/** The charts of the last 15 minutes. All charts share one time axis and one cursor. */
+/** The charts of up to 15 minutes. All charts share one time axis and one cursor. */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { bytes, clock, milliseconds, percent, short, whole } from '../../../src/lib/format.ts'
@@ -118,9 +118,9 @@ export function Charts({ history, members, events, numbers, byMember, setByMembe
     setCursor(next >= times.length - 1 ? null : next)
   }
   return (
-    <section class="panel" aria-label="Last 15 minutes">
+    <section class="panel" aria-label="Charts">
       <header>
-        <h2>Last 15 minutes</h2>
+        <h2>Last {history.minutes === 1 ? 'minute' : `${history.minutes} minutes`}</h2>
         <span class="dim">
           {shown !== undefined ? (
             <b>{clock(shown)} UTC</b>

@@ -6,10 +6,12 @@ import type { Sample } from '../../../src/observability/overview/history.ts'
 import type { Overview } from '../../../src/observability/overview/overview-types.ts'
 
 /**
- * The number of sampling intervals that a chart shows. The latest interval is left out, because
- * some members may not have sampled it yet.
+ * The maximum number of sampling intervals that a chart shows. The latest interval is left out,
+ * because some members may not have sampled it yet.
  */
 const SAMPLES = 180
+/** A chart of a young cluster begins at its first sample, but shows at least this many. */
+const MIN_SAMPLES = 12
 /**
  * Each request for new metric samples also fetches this many of the most recent sampling intervals
  * again, because the samples of some members may have been missing last time.
@@ -25,6 +27,7 @@ export class History {
   #figures: readonly string[] = []
   #last = 0
   #stepMs = 1
+  #shown = MIN_SAMPLES
 
   /**
    * The number of the last sampling interval whose samples are complete. The next request asks for
@@ -36,7 +39,12 @@ export class History {
 
   /** The time of each sampling interval of the charts, in ms since 1970. */
   get times(): number[] {
-    return Array.from({ length: SAMPLES }, (_, i) => (this.#last - SAMPLES + i) * this.#stepMs)
+    return this.#each((step) => step * this.#stepMs)
+  }
+
+  /** The time that the charts span, rounded up. */
+  get minutes(): number {
+    return Math.ceil((this.#shown * this.#stepMs) / 60_000)
   }
 
   add({ samples, figures, stepMs, members }: Overview): void {
@@ -53,6 +61,8 @@ export class History {
     }
     for (const name of this.#members.keys())
       if (!members.some((member) => member.name === name)) this.#members.delete(name)
+    const first = Math.min(...Array.from(this.#members.values(), (known) => Math.min(...known.keys())))
+    this.#shown = Math.max(MIN_SAMPLES, Math.min(SAMPLES, this.#last - first))
   }
 
   /** Returns the chart line of the metric `figure` for the member `name`. */
@@ -91,8 +101,8 @@ export class History {
     })
   }
 
-  #each(valueAt: (step: number) => number | null): Line {
-    return Array.from({ length: SAMPLES }, (_, i) => valueAt(this.#last - SAMPLES + i))
+  #each<T>(valueAt: (step: number) => T): T[] {
+    return Array.from({ length: this.#shown }, (_, i) => valueAt(this.#last - this.#shown + i))
   }
 }
 

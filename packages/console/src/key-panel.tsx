@@ -9,6 +9,7 @@ import type { Absence, KeyExplanation } from '../../../src/requests/key-facts.ts
 import { type ApiError, getJson, keyPath, request } from './api.ts'
 import { indented } from './json-text.ts'
 import { Icon, type IconName, MemberName, type MemberNumbers } from './parts.tsx'
+import { readGroups, type StreamGroup, StreamGroups } from './stream-groups.tsx'
 import { readStart, type ShownValue, TYPE_NAMES, ValueView } from './value.tsx'
 
 /**
@@ -25,6 +26,7 @@ interface Loaded {
    */
   readonly heardMs: number
   readonly value: ShownValue | null
+  readonly groups?: readonly StreamGroup[]
 }
 
 interface KeyPanelProps {
@@ -57,6 +59,7 @@ export function KeyPanel({ database, name, numbers, mayWrite, onBack, onDeleted 
             ...result,
             value: await readStart(await request(keyPath('/v1', database, wanted)), facts.value.type),
           }
+        if (facts.value?.type === 'stream') result = { ...result, groups: await readGroups(database, wanted) }
       } catch (error) {
         failure = (error as ApiError).message
       }
@@ -138,6 +141,7 @@ export function KeyPanel({ database, name, numbers, mayWrite, onBack, onDeleted 
         </p>
       )}
       {shown !== null && <Facts facts={shown.facts} heardMs={shown.heardMs} numbers={numbers} />}
+      {shown?.groups !== undefined && <StreamGroups groups={shown.groups} />}
       {shown?.value != null && (
         <div class="value">
           {draft === null ? (

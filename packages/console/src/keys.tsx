@@ -11,6 +11,7 @@ import { type ApiError, getJson, viewLink } from './api.ts'
 import { DeleteAll } from './delete-all.tsx'
 import { useShortcuts } from './help.tsx'
 import { KeyPanel } from './key-panel.tsx'
+import { NewKey } from './new-key.tsx'
 import { DatabaseChoice, type MemberNumbers, Switch } from './parts.tsx'
 import { TYPE_NAMES } from './value.tsx'
 
@@ -55,6 +56,8 @@ export function KeysView({
   const [error, setError] = useState<string | null>(null)
   const [selected, setSelected] = useState<string | null>(null)
   const [isOpen, setIsOpen] = useState(false)
+  /** Reloads the panel, which may already show the new key as missing. */
+  const [creations, setCreations] = useState(0)
   const list = useRef<HTMLDivElement>(null)
   const search = useRef(0)
 
@@ -127,6 +130,11 @@ export function KeysView({
     setSelected(null)
     void load(text, match, null)
   }
+  const created = (key: string): void => {
+    open(key)
+    setCreations(creations + 1)
+    void load(text, match, null)
+  }
   const isCurrent = error === null && found.text === text && found.match === match
   const total = `${found.isComplete ? '' : 'more than '}${whole(found.count)}`
   const others = [...found.databases.entries()].filter(([number, keys]) => number !== database && keys > 0)
@@ -150,6 +158,7 @@ export function KeysView({
                 in {others.length === 1 ? 'database' : 'databases'} {listOf(others.map(([number]) => String(number)))}
               </span>
             )}
+            {found.mayWrite && <NewKey database={database} onCreated={created} />}
           </div>
           <div class="find">
             <input
@@ -222,6 +231,7 @@ export function KeysView({
           )}
         </section>
         <KeyPanel
+ key={creations}
           database={database}
           name={selected}
           numbers={numbers}

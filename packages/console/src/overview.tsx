@@ -58,6 +58,7 @@ export function OverviewView({ overview, history, isStale, byMember, setByMember
         <div class="stack">
           {overview.refused > 0 && <RefusedNote count={overview.refused} />}
           {isEmpty && <FirstKey respPort={overview.respPort} />}
+          <CapacityPanel {...overview.capacity} />
           {members.length > 1 && <Copies copies={copies} members={members} numbers={numbers} />}
           {advice !== null && <MoreMemory {...advice} />}
           {members.length > 1 && forwarding !== null && <Forwarded {...forwarding} />}
@@ -87,6 +88,16 @@ function VerdictPanel({ level, title, text, checks, update }: Overview['verdict'
         <span class="dim">{update.reason}</span>
       </div>
     </section>
+  )
+}
+
+function CapacityPanel({ profile, copies, maxBytes }: Overview['capacity']): JSX.Element {
+  return (
+    <Panel title="Capacity" note={`profile ${profile}`}>
+      <p class="pad">
+        About <b>{bytes(maxBytes)}</b> of entries, with {copies === 1 ? 'one copy' : `${copies} copies`} of each.
+      </p>
+    </Panel>
   )
 }
 
@@ -411,14 +422,12 @@ function Events({ events, nowMs }: { readonly events: readonly ShownEvent[]; rea
 }
 
 function FirstKey({ respPort }: { readonly respPort: number }): JSX.Element {
-  const host = location.hostname
+  const overResp = `\nredis-cli -h ${location.hostname} -p ${respPort} SET hello world\njackdaw set hello world`
   return (
     <Panel title="Write the first key" class="early">
       <div class="pad">
         <p class="dim">This cache is empty. Any of these writes a key:</p>
-        <pre>{`curl -d '{"hello":"world"}' ${location.origin}/set
-redis-cli -h ${host} -p ${respPort} SET hello world
-jackdaw set hello world`}</pre>
+        <pre>{`curl -d '{"hello":"world"}' ${location.origin}/set${respPort === 0 ? '' : overResp}`}</pre>
         <p>
           <a href="/docs">All HTTP routes, to try here</a>
         </p>

@@ -56,6 +56,9 @@ export interface MonitorParts {
    * otherwise.
    */
   readonly maxStaleMs: number
+  readonly profile: string
+  /** False if no database is sharded. */
+  readonly isSharded: boolean
   /** Upper bounds of the buckets of `Counters.durations`, in seconds. */
   readonly bounds: readonly number[]
   readonly counters: () => Counters
@@ -117,7 +120,7 @@ export class Monitor {
    * only the samples whose step number (time divided by `STEP_MS`) is above `afterStep`.
    */
   overview(afterStep: number, done: (overview: Overview) => void): void {
-    const { topology, replicas, maxStaleMs, nowMs, resizeCommand } = this.#parts
+    const { topology, profile, isSharded, replicas, maxStaleMs, nowMs, resizeCommand } = this.#parts
     this.#gather(() =>
       topology.report(false, (report) => {
         const figures = new Map([[topology.self, this.#ownFigures(0)], ...this.#others])
@@ -129,6 +132,8 @@ export class Monitor {
             respPort,
             ranges,
             figures,
+            profile,
+            isSharded,
             replicas,
             maxStaleMs,
             nowMs: nowMs(),

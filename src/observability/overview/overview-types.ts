@@ -97,6 +97,8 @@ export interface Overview {
   readonly seenBy: string
   /** The port for Redis clients. */
   readonly respPort: number
+  /** `maxBytes` is the size of the entries that fit, counting each entry once. */
+  readonly capacity: { readonly profile: string; readonly copies: number; readonly maxBytes: number }
   /** The cluster time at which the overview was made, in ms since 1970. */
   readonly nowMs: number
   readonly verdict: Verdict

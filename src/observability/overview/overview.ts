@@ -19,6 +19,9 @@ export interface OverviewInput {
   /** The number of replicas that each slot should have. */
   readonly replicas: number
   readonly maxStaleMs: number
+  readonly profile: string
+  /** False if no database is sharded. */
+  readonly isSharded: boolean
   readonly nowMs: number
   /**
    * The step number (time divided by `STEP_MS`) of the newest history sample that the console
@@ -56,8 +59,17 @@ export function overviewOf(input: OverviewInput): Overview {
   return {
     seenBy: report.seenBy,
     respPort,
+    capacity: capacityOf(members, input),
     nowMs,
-    verdict: verdictOf({ members, slots, copies, replicas, stalled: named('stalled'), awaited: named('awaited') }),
+    verdict: verdictOf({
+      members,
+      slots,
+      copies,
+      replicas,
+      isSharded: input.isSharded,
+      stalled: named('stalled'),
+      awaited: named('awaited'),
+    }),
     members,
     slots,
     uncopied: ranges
@@ -78,6 +90,16 @@ export function overviewOf(input: OverviewInput): Overview {
       members.map(({ name }) => [name, (figures.get(name)?.samples ?? []).filter(([step]) => step > afterStep)]),
     ),
   }
+}
+
+/** Slots are spread evenly, so the smallest member limits the capacity. */
+function capacityOf(
+  members: readonly ShownMember[],
+  { profile, replicas, isSharded }: OverviewInput,
+): Overview['capacity'] {
+  const smallest = members.flatMap(({ maxBytes }) => maxBytes ?? []).sort((a, b) => a - b)[0] ?? 0
+  const copies = Math.min(replicas + 1, members.length)
+  return { profile, copies, maxBytes: isSharded ? Math.floor((smallest * members.length) / copies) : smallest }
 }
 
 function shownMember(

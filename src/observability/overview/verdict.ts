@@ -13,6 +13,8 @@ export interface VerdictInput {
   readonly copies: readonly ShownCopy[]
   /** The number of replicas that each slot should have. */
   readonly replicas: number
+  /** False if no database is sharded. Members without a copy are then empty by design. */
+  readonly isSharded: boolean
   /**
    * The members that answer gossip probes but cannot be sent any data, usually because of a wrong
    * MTU.
@@ -22,11 +24,12 @@ export interface VerdictInput {
   readonly awaited: readonly string[]
 }
 
+const NEARLY_FULL_SHARE = 0.75
 const NO_REPLICAS = 'Keys have no replicas (replicas=0). If a member fails, its keys are lost.'
 
 type Summary = Pick<Verdict, 'level' | 'title' | 'text' | 'update'>
 
-export function verdictOf({ members, slots, copies, replicas, stalled, awaited }: VerdictInput): Verdict {
+export function verdictOf({ members, slots, copies, replicas, isSharded, stalled, awaited }: VerdictInput): Verdict {
   const sum = (groups: readonly SlotGroup[]): number => groups.reduce((total, group) => total + group.slots, 0)
   const live = members.filter(({ state }) => state !== 'down')
   const down = members.filter(({ state }) => state === 'down').map(({ name }) => name)
@@ -37,8 +40,9 @@ export function verdictOf({ members, slots, copies, replicas, stalled, awaited }
   const bare = hasReplicas ? slots.filter((group) => group.primary !== null && group.replicas.length === 0) : []
   const uncopied = sum(bare)
   const facts = { total, unserved, uncopied, lost: keysOf(bare, members), down, unready, live, hasReplicas, copies }
+  const summary = stalled.length > 0 ? stalledSummary(stalled) : summaryOf(facts, awaited)
   return {
-    ...(stalled.length > 0 ? stalledSummary(stalled) : summaryOf(facts, awaited)),
+    ...(summary.level === 'ok' && isSharded ? { ...summary, ...unevenFill(live) } : summary),
     checks: [
       check(unserved === 0, 'bad', `${(total - unserved).toLocaleString('en-US')} of ${countOf(total, 'slot')} served`),
       check(
@@ -71,6 +75,23 @@ interface Facts {
   readonly live: readonly ShownMember[]
   readonly hasReplicas: boolean
   readonly copies: readonly ShownCopy[]
+}
+
+/** Warns if one member is nearly full while another one is less than half as full. */
+function unevenFill(members: readonly ShownMember[]): Partial<Summary> {
+  const fills = members.flatMap(({ name, bytes, maxBytes }) =>
+    maxBytes ? { name, share: (bytes ?? 0) / maxBytes } : [],
+  )
+  const [least, ...others] = fills.sort((a, b) => a.share - b.share)
+  const most = others.at(-1)
+  if (!least || !most || most.share < NEARLY_FULL_SHARE || 2 * least.share >= most.share) return {}
+  return {
+    level: 'warn',
+    title: 'Every key is served, but the members are filled unevenly.',
+    text:
+      `${most.name} is ${Math.round(100 * most.share)} % full, and ${least.name} ${Math.round(100 * least.share)} %. A full member evicts keys or refuses writes. ` +
+      'Keys with the same hash tag, or of a database that is not sharded, stay together. Top shows the memory by prefix.',
+  }
 }
 
 function stalledSummary(stalled: readonly string[]): Summary {

@@ -28,6 +28,8 @@ function monitorOf(members: Cluster, name: string): Monitor {
     version: '1.2.3',
     replicas: 1,
     maxStaleMs: 0,
+    profile: 'cache',
+    isSharded: true,
     bounds: BOUNDS,
     refusals: { unexpected: 2 },
     projection: () => node.store.projection(node.cache.nowMs),

@@ -23,6 +23,7 @@ function summary(input: Partial<VerdictInput>): readonly unknown[] {
     slots: BOTH,
     copies: [],
     replicas: 1,
+    isSharded: true,
     stalled: [],
     awaited: [],
     ...input,
@@ -70,6 +71,7 @@ test('the number of keys at risk is that of the member with the most keys withou
     slots,
     copies: [],
     replicas: 1,
+    isSharded: true,
     stalled: [],
     awaited: [],
   })
@@ -82,6 +84,7 @@ test('a member that is silent or stopping is not described as one that starts', 
     slots: BOTH,
     copies: [],
     replicas: 1,
+    isSharded: true,
     stalled: [],
     awaited: [],
   })
@@ -97,6 +100,7 @@ test('with replicas=0, no verdict claims a replica', () => {
       slots: [group('a', 16_384)],
       copies: [],
       replicas: 0,
+      isSharded: true,
       stalled: [],
       awaited: [],
     })
@@ -130,6 +134,21 @@ test('slots that wait for absent members are not taken for an ordinary start', (
     false,
     'Do not start',
   ])
+})
+
+test('a nearly full member beside an empty one is a warning, unless no database is sharded', () => {
+  const filled = (...all: number[]) => all.map((bytes, i) => ({ ...member(`m${i}`), bytes, maxBytes: 100 }))
+  assert.equal(summary({ members: filled(90, 90, 5) }).slice(0, 3), [
+    'warn',
+    'Every key is served, but the members are filled unevenly.',
+    true,
+  ])
+  for (const input of [
+    { members: filled(90, 70) },
+    { members: filled(40, 1) },
+    { members: filled(90, 0), isSharded: false },
+  ])
+    assert.is(summary(input)[0], 'ok')
 })
 
 test.run()
