@@ -44,13 +44,13 @@ const { values, tokens } = parseArgs({
 if (values['help'] === true) {
   console.log(`Usage: npm run cluster -- [options]
 
-  --nodes N        number of nodes (default: 3)
+  --nodes N        number of members (default: 3)
   --profile NAME   cache (default), read-heavy or store
-  --base-port P    HTTP port of the first node; the other ports follow within ${BLOCK_PORTS} (default: ${DEFAULT_PORTS.http},
+  --base-port P    HTTP port of the first member; the other ports follow within ${BLOCK_PORTS} (default: ${DEFAULT_PORTS.http},
                    with the usual port of each protocol)
-  --data-dir DIR   each node keeps its entries in a folder of DIR; empty: memory only (default: data/N-nodes)
+  --data-dir DIR   each member keeps its entries in a folder of DIR; empty: memory only (default: data/N-nodes)
 
-Other options are passed to every node. "npm start -- --help" lists them.`)
+Other options are passed to every member. "npm start -- -h" lists the common ones.`)
   process.exit()
 }
 const nodes = wholeNumber('nodes', values['nodes'], 1, 15)
@@ -136,7 +136,7 @@ async function ready(): Promise<void> {
     }
   }
   console.log(`
-${nodes} nodes of one cache are ready. Try in another terminal:
+${nodes} members of one cache are ready. Try in another terminal:
 
   curl -d '{"abc-1":1,"abc-2":2,"xyz-1":"three","xyz-2":4}' http://${HOST}:${basePort}/set
 ${names.map((_, i) => `  curl http://${HOST}:${basePort + i}/get/xyz-1`).join('\n')}
@@ -146,8 +146,8 @@ ${names.map((_, i) => `  curl http://${HOST}:${basePort + i}/get/xyz-1`).join('\
   redis-cli -c -p ${firstPort('cluster')} GET xyz-1
   telnet ${HOST} ${firstPort('text')}
 
-Console: http://${HOST}:${basePort}/console. Each further node uses the next port of each protocol.
-Process IDs, to stop or kill a node: ${names.map((name, i) => `${name} ${children[i]?.pid}`).join(', ')}.
+Console: http://${HOST}:${basePort}/console. Each further member uses the next port of each protocol.
+Process IDs, to stop or kill a member: ${names.map((name, i) => `${name} ${children[i]?.pid}`).join(', ')}.
 Metrics: http://${HOST}:${firstPort('admin')}/metrics. Ctrl-C stops all nodes.`)
 }
 

@@ -9,7 +9,14 @@
  */
 import './server/signals.ts'
 import packageJson from '../package.json' with { type: 'json' }
-import { ConfigError, helpText, type ProcessOptions, processOptions } from './config/index.ts'
+import {
+  ConfigError,
+  helpText,
+  type ProcessOptions,
+  portAdvice,
+  processOptions,
+  shortHelpText,
+} from './config/index.ts'
 import { SystemClock } from './lib/clock.ts'
 import { SHARED_BLOCK_BYTES } from './lib/garbage.ts'
 import { SystemRandom } from './lib/random.ts'
@@ -18,8 +25,8 @@ import { startLines } from './server/banner.ts'
 import { Server } from './server/server.ts'
 import { whenAskedToStop } from './server/signals.ts'
 
-if (process.argv.includes('--help')) {
-  console.log(helpText())
+if (process.argv.includes('--help') || process.argv.includes('-h')) {
+  console.log(process.argv.includes('--help') ? helpText() : shortHelpText())
   process.exit(0)
 }
 if (process.argv.includes('--version')) {
@@ -91,7 +98,7 @@ async function run({ options, container, advice, otlpProtocol }: ProcessOptions)
       stop()
     },
   }).catch((error: Error) => {
-    logger.error({ error: error.message }, 'cannot start')
+    logger.error({ error: error.message + portAdvice(error, options) }, 'cannot start')
     process.exit(1)
   })
   if (process.stdout.isTTY && ['debug', 'info'].includes(options.logLevel))

@@ -11,7 +11,7 @@ import { configWarnings } from './warnings.ts'
 
 export { ConfigError } from './config-error.ts'
 export { type DiscoveryKind, databaseBits, hasLogins, type LogLevel, type Options } from './option-table.ts'
-export { helpText } from './options.ts'
+export { helpText, portAdvice, shortHelpText } from './options.ts'
 export type { OtlpProtocol } from './otlp.ts'
 export { parseSize, type Seed } from './value-type.ts'
 

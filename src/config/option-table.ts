@@ -415,7 +415,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'integer', unit: 'count', min: 0, max: 5, unlimited: 'all' },
     fallback: 1,
     doc:
-      'Number of replicas of each entry, in addition to the primary. `all` keeps a copy on every member. When a member stops or crashes, its slots have one copy less for 20 s. If the member is not ' +
+      'Number of replicas of each entry, in addition to the primary, so one less than `copies` of the chart. `all` keeps a copy on every member. When a member stops or crashes, its slots have one copy less for 20 s. If the member is not ' +
       'back by then, other members receive copies.',
     higher: 'more members can crash at the same time without data loss; each write needs more memory and traffic',
     lower: 'with 0, the entries of a crashed member are lost; a planned stop still transfers them first',

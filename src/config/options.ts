@@ -26,6 +26,8 @@ import { PROFILES } from './profiles.ts'
 import { adviceForSetting, REDIS_SETTINGS_PAGE } from './redis-settings.ts'
 import { describe, formatSize, parseValue } from './value-type.ts'
 
+const USAGE = 'Usage: jackdaw start [--option value]...'
+
 /** Bytes that a request body needs for the JSON around a value. */
 const BODY_MARGIN_BYTES = 64
 /**
@@ -125,14 +127,33 @@ export function clientsLimit({ openFilesLimit }: Machine): number {
   return Math.max(1, Math.floor((openFilesLimit - RESERVED_FILES) / PROTOCOL_SERVERS))
 }
 
+/** Returns advice to append to the error of a port that is in use. Empty for other errors. */
+export function portAdvice({ message }: Error, options: Options): string {
+  const port = Number(/EADDRINUSE.*:(\d+)/.exec(message)?.[1])
+  const name = OPTION_NAMES.find((option) => option.endsWith('Port') && options[option] === port)
+  return name === undefined ? '' : `. Another member or program may be running: stop it, or change ${flagOf(name)}`
+}
+
+/** Returns the help text with the options that most people need. */
+export function shortHelpText(): string {
+  const rows = [
+    ['profile', Object.keys(PROFILES).join(', ')],
+    ['host', "address to listen on; '*' for all"],
+    ['httpPort', 'port for HTTP and the console'],
+    ['respPort', 'port for Redis clients'],
+    ['maxMemoryBytes', 'memory for entries, such as 2GiB'],
+    ['dataDir', 'folder that keeps the entries over a restart'],
+    ['passwordFile', 'file with the password for clients'],
+    ['name', 'name of this member'],
+    ['seeds', 'members to join, as name=host:7946,...'],
+  ] as const
+  const lines = rows.map(([name, text]) => `  ${flagOf(name).padEnd(20)}${text}`)
+  return [USAGE, '', ...lines, '', '--help explains all options.'].join('\n')
+}
+
 /** Returns the help text with all options. */
 export function helpText(): string {
-  const lines = [
-    'Usage: jackdaw start [--option value]...',
-    '',
-    'Each option is a flag and an environment variable. The flag takes precedence.',
-    '',
-  ]
+  const lines = [USAGE, '', 'Each option is a flag and an environment variable. The flag takes precedence.', '']
   for (const name of OPTION_NAMES) {
     const row: AnyOptionRow = OPTION_TABLE[name]
     lines.push(
@@ -144,7 +165,7 @@ export function helpText(): string {
     if (row.lower !== undefined) lines.push(`    Lower: ${row.lower}.`)
     lines.push('')
   }
-  return lines.join('\n')
+  return [...lines, '-h lists only the most common options.'].join('\n')
 }
 
 /**

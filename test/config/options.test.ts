@@ -1,7 +1,7 @@
 /** Options from flags, variables and defaults, and the errors for invalid ones. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ConfigError, helpText } from '../../src/config/index.ts'
+import { ConfigError, helpText, portAdvice } from '../../src/config/index.ts'
 import type { Machine } from '../../src/config/machine.ts'
 import { databaseBits, envOf, flagOf, OPTION_NAMES, OPTION_TABLE, type Options } from '../../src/config/option-table.ts'
 import { type Environment, readOptions } from '../../src/config/options.ts'
@@ -409,6 +409,11 @@ test('a store has ack=local only if it is configured for one member', () => {
     settings.map((flags) => read(['--profile=store', ...flags]).ack),
     ['local', 'local', 'replica', 'all'],
   )
+})
+
+test('the error of a port that is in use names its option', () => {
+  assert.match(portAdvice(new Error('bind EADDRINUSE 127.0.0.1:7946'), read()), /may be running.*--gossip-port$/)
+  assert.is(portAdvice(new Error('bind EACCES 127.0.0.1:7946'), read()), '')
 })
 
 test.run()

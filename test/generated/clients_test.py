@@ -48,25 +48,25 @@ class HttpTest(unittest.TestCase):
         self.assertEqual(self.call("pairs.search", prefix="a"), ["a"])
         self.assertEqual(self.call("pairs.search", prefix="a", values=True).to_dict(), {"a": 5})
         self.assertEqual(self.call("pairs.get_all").to_dict(), {"a": 5, "b": [2]})
-        self.assertEqual(self.call("texts.invalidate", prefix="a", dryrun=True).keys, 1)
+        self.assertEqual(self.call("invalidation.invalidate", prefix="a", dryrun=True).keys, 1)
         self.assertEqual(self.call("pairs.delete_keys", body=["a", "b", "none"]).deleted, 2)
 
         self.call("texts.post_bytes", "k/1", body=File(payload=BytesIO(BYTES)))
         self.assertEqual(self.call("texts.get_bytes", "k/1").payload.read(), BYTES)
         self.call("texts.put_value", "k/1", body={"price": 6}, if_match="*", cache_tag="a, b")
-        self.assertEqual(self.call("texts.invalidate", tags="b", dryrun=True).keys, 1)
+        self.assertEqual(self.call("invalidation.invalidate", tags="b", dryrun=True).keys, 1)
         self.assertEqual(self.call("pairs.get_value", "k/1"), {"price": 6})
         self.assertIn("etag", self.call("texts.patch_ttl", "k/1", ttl="5m"))
         self.assertIn("x-jackdaw-ttl-ms", self.call("texts.get_bytes_head", "k/1"))
         token = self.call("texts.get_bytes_head", "k/1", cache_lease="1m; refresh=1h")["cache-lease-token"]
         self.call("texts.put_value", "k/1", body={"price": 7}, cache_lease_token=token, keep=PutValueKeep.TTLTAGS)
-        self.assertEqual(self.call("texts.invalidate", tags="b", dryrun=True).keys, 1)
+        self.assertEqual(self.call("invalidation.invalidate", tags="b", dryrun=True).keys, 1)
         self.call("texts.delete_value", "k/1")
 
         created = self.call("keys.create_key", body=CreateKeyBody(key="k", value=1))
         self.assertEqual(created.value, 1)
         self.assertEqual(self.call("keys.get_key", "k").to_dict(), {"key": "k", "value": 1})
-        self.assertTrue(self.call("keys.explain", "k").to_dict())
+        self.assertTrue(self.call("cluster.explain", "k").to_dict())
         self.assertIn("hotKeys", self.call("cluster.top").to_dict())
         self.call("keys.delete_key", "k")
         self.call("base64.set_base_64", "k", body=SetBase64Body(value="/wA="))
@@ -83,12 +83,12 @@ class HttpTest(unittest.TestCase):
         self.assertTrue(report.members[0].figures.ready)
         gossip = report.members[0].addresses.gossip
         self.assertEqual(self.call("cluster.register", body=RegisterBody(address=gossip)).state, "member")
-        self.call("texts.flush")
-        self.call("texts.post_flush")
+        self.call("invalidation.flush")
+        self.call("invalidation.post_flush")
         for name in ["live", "ping", "ready", "readiness"]:
             self.assertEqual(self.call(f"probes.{name}"), "OK")
 
-        self.assertEqual(self.call("keys.watch_head", prefix="a")["content-type"], "text/event-stream")
+        self.assertEqual(self.call("invalidation.watch_head", prefix="a")["content-type"], "text/event-stream")
 
         self.call("console.console_keys", prefix="a")
         self.call("console.console_overview")
@@ -99,7 +99,7 @@ class HttpTest(unittest.TestCase):
         self.assertIsNone(self.call("cluster.unregister", ABSENT).member)
 
         # HEAD is GET without a body, files are for browsers, and this client cannot read a stream.
-        skipped = ("_head", "_file", "keys.watch")
+        skipped = ("_head", "_file", "invalidation.watch")
         for _, package, _ in pkgutil.iter_modules(api.__path__):
             path = [f"{api.__path__[0]}/{package}"]
             for _, name, _ in pkgutil.iter_modules(path):

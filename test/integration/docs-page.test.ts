@@ -55,14 +55,21 @@ test.after(async ({ server, browser }) => {
   await server.close(0)
 })
 
-test('every route is listed, and Execute sends the form and shows the response', async ({ browser, port }) => {
+test('every route for clients is listed, and Execute sends the form and shows the response', async ({
+  browser,
+  port,
+}) => {
   await browser.open(`http://127.0.0.1:${port}/docs`)
   await browser.until('document.querySelectorAll(".opblock").length > 10')
   const { paths } = JSON.parse((await call(port, '/openapi.json')).text) as { paths: Record<string, object> }
-  const operations = Object.values(paths)
-    .flatMap(Object.keys)
+  const operations = Object.entries(paths)
+    .flatMap(([path, methods]) => (/^\/(?:console|docs|openapi)/.test(path) ? [] : Object.keys(methods)))
     .filter((method) => method !== 'head').length
   assert.is(await browser.evaluate('document.querySelectorAll(".opblock").length'), operations)
+  assert.match(
+    (await browser.texts('.opblock-summary-path')).join().replace(/\s/g, ''),
+    /^\/get\/\{key\},\/set,\/search,/,
+  )
   assert.equal(await browser.texts('.authorization__btn, .auth-wrapper'), [])
   assert.not.match((await browser.texts('.opblock-summary-description')).join(), '`')
   assert.equal(await browser.texts('a[href$="/console"]:not(.nostyle)'), ['web console'])

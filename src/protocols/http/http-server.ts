@@ -15,6 +15,7 @@ import { LeaseReads } from '../../requests/lease-reads.ts'
 import { Exchange, type ServedRoute } from './exchange.ts'
 import { HttpCounters, type HttpStats, type ObserveRequest } from './http-stats.ts'
 import { HttpListener } from './listener.ts'
+import { JSON_TYPE } from './request/media-type.ts'
 import type { ReadyState, RouteParts } from './routes/route.ts'
 import { RouteTable } from './routes/route-table.ts'
 
@@ -70,6 +71,9 @@ const HEADER_BYTES = 16 * 1024
 const PERCENT_ENCODED_BYTES = 3
 /** Paths of metrics and probes that are often requested on the client port by mistake. */
 const ADMIN_PATH = /^\/(metrics|healthz?|livez|readyz|startupz)$/
+
+/** The clients of Upstash show the error of these paths only if it is a string. */
+const UPSTASH_SUBSCRIPTION = /^\/p?subscribe\//
 
 export class HttpServer {
   readonly #adminPort: number
@@ -130,14 +134,22 @@ export class HttpServer {
     const found = this.#routes.find(exchange.path)
     const route = found?.methods.get(method === 'HEAD' ? 'GET' : method)
     if (route !== undefined) return route
-    if (found === undefined) {
+    if (found === undefined && UPSTASH_SUBSCRIPTION.test(exchange.path)) {
+      exchange.send(404, JSON_TYPE, '{"error":"ERR subscriptions are not supported over HTTP: use the Redis port"}')
+    } else if (found === undefined) {
       const hint = `metrics and health checks are on the admin port (${this.#adminPort || 'see the log'}): /metrics, /livez, /readyz`
-      exchange.fail(new CacheError('ROUTE_NOT_FOUND', ADMIN_PATH.test(exchange.path) ? hint : 'there is no such path'))
+      exchange.fail(
+        new CacheError(
+          'ROUTE_NOT_FOUND',
+          ADMIN_PATH.test(exchange.path) ? hint : 'there is no such path: /docs lists all',
+        ),
+      )
     } else if (method === 'OPTIONS') {
       exchange.header('allow', found.allow).sendNothing(204)
     } else {
       const { allow } = found
-      exchange.header('allow', allow).fail(new CacheError('METHOD_NOT_ALLOWED', `this path supports ${allow}`))
+      const hint = found.path === '/get' ? '. To read one key, use GET /get/{key}' : ''
+      exchange.header('allow', allow).fail(new CacheError('METHOD_NOT_ALLOWED', `this path supports ${allow}${hint}`))
     }
     return null
   }

@@ -49,15 +49,21 @@ interface Row extends CommandRow {
   readonly usage: string
 }
 
-const ROWS: readonly Row[] = (Object.keys(COMMANDS) as Known[]).map((word) => ({
-  ...COMMANDS[word],
-  name: word.toLowerCase() as Lowercase<Known>,
-  word: Buffer.from(word),
-  usage: usageOf(word),
-}))
+/** The names that people know from Redis. */
+const ALIASES: Partial<Record<Known, string>> = { DELETE: 'DEL', EXIT: 'QUIT' }
+
+const ROWS: readonly Row[] = (Object.keys(COMMANDS) as Known[]).flatMap((known) =>
+  [known, ALIASES[known] ?? []].flat().map((word) => ({
+    ...COMMANDS[known],
+    name: known.toLowerCase() as Lowercase<Known>,
+    word: Buffer.from(word),
+    usage: usageOf(known),
+  })),
+)
 
 const UNKNOWN = 'Unknown command. Use GET, SET, DELETE, KEYS, FLUSH, PING, AUTH or EXIT'
 const PRIMARY = Buffer.from('PRIMARY')
+const STAR = 0x2a
 const SPACE = 0x20
 const TAB = 0x09
 /** The bit that distinguishes lower-case letters in ASCII. */
@@ -107,6 +113,7 @@ export class TextCommand {
   }
 
   #arguments({ name, arguments: shape }: Row, bytes: Buffer, at: number, end: number): boolean {
+    if (name === 'keys' && at < end && bytes[at] === STAR) return skipBlanks(bytes, at + 1, end) === end
     if (shape === 'none') return at === end
     const keyEnd = skipWord(bytes, at, end)
     if (keyEnd === at) return false

@@ -109,7 +109,7 @@ export class PairReader {
     const scanner = this.#scanner
     if (!this.#begun) {
       this.#begun = true
-      scanner.expect(OPEN_BRACE, 'the object of pairs')
+      scanner.expect(OPEN_BRACE, 'a JSON object such as {"key":"value"}')
       if (scanner.take(CLOSE_BRACE)) return this.#ended()
     }
     const untilByte = scanner.at + SLICE_BYTES

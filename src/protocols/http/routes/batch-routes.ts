@@ -35,7 +35,7 @@ export function batchRoutes(parts: RouteParts): Route[] {
       tag: 'pairs',
       summary: 'Returns the values of several keys',
       description: 'Keys without a value are omitted.',
-      parameters: [MAX_STALE],
+      parameters: [DATABASE, MAX_STALE],
       body,
       responses: [
         {

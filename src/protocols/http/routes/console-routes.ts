@@ -239,7 +239,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       path: '/explain/{key}',
       permission: 'explain',
       operationId: 'explain',
-      tag: 'keys',
+      tag: 'cluster',
       summary: 'Returns where a key is and what is stored under it, without the value',
       parameters: [keyParameter(maxKeyBytes), DATABASE],
       responses: [

@@ -62,7 +62,10 @@ const PAGE = `<!doctype html>
  */
 const START = `fetch('/openapi.json').then((response) => response.json()).then((spec) => {
   delete spec.components.securitySchemes
-  for (const path of Object.values(spec.paths)) {
+  const ofWebPages = ['console', 'documents']
+  spec.tags = spec.tags.filter(({ name }) => !ofWebPages.includes(name))
+  for (const [name, path] of Object.entries(spec.paths)) {
+    if (ofWebPages.includes(path.get?.tags[0])) delete spec.paths[name]
     delete path.head
     for (const operation of Object.values(path)) delete operation.security
   }

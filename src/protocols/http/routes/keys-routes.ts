@@ -15,7 +15,7 @@ import { checkLength, decodeBase64, readKey, readValue } from '../json/json-pair
 import { type ObjectSchema, readProperties, readText } from '../json/json-properties.ts'
 import { appendString, appendValue } from '../json/json-text.ts'
 import { JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
-import { ACK, CACHE_TAG, keyParameter, MAX_STALE, TTL } from '../request/parameter.ts'
+import { ACK, CACHE_TAG, DATABASE, keyParameter, MAX_STALE, TTL } from '../request/parameter.ts'
 import { ANY_JSON, BODY_ERRORS, CACHE_ERRORS, type Route, type RouteParts, WRITE_ERRORS } from './route.ts'
 
 const OPEN_KEY = Buffer.from('{"key":')
@@ -53,7 +53,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       operationId: 'createKey',
       tag: 'keys',
       summary: 'Sets a key to a JSON value',
-      parameters: [TTL, CACHE_TAG, ACK],
+      parameters: [DATABASE, TTL, CACHE_TAG, ACK],
       body: {
         description: 'The key and any JSON value.',
         required: true,
@@ -78,7 +78,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       operationId: 'getKey',
       tag: 'keys',
       summary: 'Returns a key and its JSON value',
-      parameters: [key, MAX_STALE],
+      parameters: [key, DATABASE, MAX_STALE],
       responses: [{ status: 200, description: 'The key and the value.', contents: recordContents }],
       errors: ['KEY_NOT_FOUND', ...CACHE_ERRORS],
       handle: (exchange) => read(exchange, recordOf),
@@ -90,7 +90,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       operationId: 'deleteKey',
       tag: 'keys',
       summary: 'Deletes a key',
-      parameters: [key, ACK],
+      parameters: [key, DATABASE, ACK],
       responses: [{ status: 204, description: 'The key does not exist now.', contents: [] }],
       errors: WRITE_ERRORS,
       handle: async (exchange) => {
@@ -105,7 +105,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       operationId: 'setBase64',
       tag: 'base64',
       summary: 'Sets a key to bytes, given in base64',
-      parameters: [key, TTL, CACHE_TAG, ACK],
+      parameters: [key, DATABASE, TTL, CACHE_TAG, ACK],
       body: {
         description: 'The value in base64, with padding.',
         required: true,
@@ -135,7 +135,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       operationId: 'getBase64',
       tag: 'base64',
       summary: 'Returns a value in base64',
-      parameters: [key, MAX_STALE],
+      parameters: [key, DATABASE, MAX_STALE],
       responses: [{ status: 200, description: 'The value in base64.', contents: base64Contents }],
       errors: ['KEY_NOT_FOUND', ...CACHE_ERRORS],
       handle: (exchange) => read(exchange, base64Of),
@@ -147,7 +147,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       operationId: 'deleteBase64',
       tag: 'base64',
       summary: 'Deletes a key',
-      parameters: [key, ACK],
+      parameters: [key, DATABASE, ACK],
       responses: [
         {
           status: 200,

@@ -7,13 +7,17 @@ import type { Parameter, Schema } from '../request/parameter.ts'
 import { type Content, REPLY, type Route, type RouteResponse } from './route.ts'
 
 const TAGS: readonly { readonly name: string; readonly description: string }[] = [
-  { name: 'pairs', description: 'Keys with JSON values.' },
-  { name: 'texts', description: 'Keys with values as plain bytes. The version of a value is its entity tag.' },
-  { name: 'keys', description: 'A key and its value as a JSON object.' },
-  { name: 'base64', description: 'Values as bytes in base64.' },
-  { name: 'commands', description: 'Redis commands, as in the REST API of Upstash.' },
+  { name: 'pairs', description: 'Start here: get, set and search keys with JSON values.' },
+  {
+    name: 'texts',
+    description: 'For files and other bytes, conditional writes and leases. The version of a value is its entity tag.',
+  },
+  { name: 'commands', description: 'For lists, hashes and all other Redis commands, as in the REST API of Upstash.' },
+  { name: 'invalidation', description: 'Delete many keys at once, or follow their changes.' },
+  { name: 'keys', description: 'For existing clients that send a key and its value as a JSON object.' },
+  { name: 'base64', description: 'For existing clients that send values in base64.' },
   { name: 'probes', description: 'Liveness and readiness.' },
-  { name: 'cluster', description: 'The members of the cluster.' },
+  { name: 'cluster', description: 'The members of the cluster, and where its keys are.' },
   { name: 'console', description: 'The web console.' },
   { name: 'documents', description: 'This documentation.' },
 ]

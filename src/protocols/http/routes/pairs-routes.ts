@@ -23,6 +23,7 @@ import {
   BY,
   CACHE_TAG,
   cursorParameter,
+  DATABASE,
   keyParameter,
   LIMIT,
   MAX_STALE,
@@ -70,7 +71,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       summary: 'Returns the value of a key as JSON',
       description:
         'A value that is not UTF-8 is returned as `{"$base64":"..."}`. With `Accept: text/plain` or `application/octet-stream`, the response is the raw bytes.',
-      parameters: [keyParameter(limits.maxKeyBytes), MAX_STALE],
+      parameters: [keyParameter(limits.maxKeyBytes), DATABASE, MAX_STALE],
       responses: [
         {
           status: 200,
@@ -94,7 +95,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       summary: 'Sets one or more keys to JSON values',
       description:
         'Numbers keep their digits. `{"$base64":"..."}` sets bytes. All pairs are validated before the first one is written. If some pairs then cannot be written or acknowledged, the response is an error that lists their keys.',
-      parameters: [TTL, CACHE_TAG, ACK],
+      parameters: [DATABASE, TTL, CACHE_TAG, ACK],
       body: { description: 'Keys and values.', required: true, types: [JSON_FORM], contents: [ALL] },
       responses: [
         {
@@ -113,26 +114,6 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       handle: (exchange, body) => set(parts, exchange, body),
     },
     {
-      method: 'POST',
-      path: '/incr/{key}',
-      permission: 'incrby',
-      operationId: 'increment',
-      tag: 'pairs',
-      summary: 'Adds a number to the value of a key',
-      description:
-        'A missing key counts as 0. `ttl` applies only if the value has no TTL, so the counter starts again when the time is over.',
-      parameters: [keyParameter(limits.maxKeyBytes), BY, TTL, ACK],
-      responses: [
-        {
-          status: 200,
-          description: 'The sum. It can have more digits than a JavaScript number.',
-          contents: [{ type: JSON_FORM, schema: { type: 'integer', format: 'int64' }, example: 5 }],
-        },
-      ],
-      errors: ['NOT_AN_INTEGER', 'OVERFLOW', 'WRONG_TYPE', 'OUT_OF_MEMORY', ...WRITE_ERRORS],
-      handle: (exchange) => increment(exchange),
-    },
-    {
       method: 'GET',
       path: '/search',
       permission: 'search',
@@ -141,7 +122,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       summary: 'Returns keys by prefix and suffix, in byte order',
       description:
         'A key must match both `prefix` and `suffix`. Without either, all keys match. The response is streamed unless `limit` is given.',
-      parameters: [PREFIX, SUFFIX, LIMIT, cursor, VALUES],
+      parameters: [DATABASE, PREFIX, SUFFIX, LIMIT, cursor, VALUES],
       responses: [
         {
           status: 200,
@@ -162,7 +143,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       summary: 'Returns all keys and values as one JSON object',
       description:
         'The response is streamed. With `Accept: text/html`, as browsers send it, the response redirects to the web console.',
-      parameters: [],
+      parameters: [DATABASE],
       responses: [
         {
           status: 200,
@@ -179,6 +160,26 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       ],
       errors: CACHE_ERRORS,
       handle: (exchange) => all(parts, exchange),
+    },
+    {
+      method: 'POST',
+      path: '/incr/{key}',
+      permission: 'incrby',
+      operationId: 'increment',
+      tag: 'pairs',
+      summary: 'Adds a number to the value of a key',
+      description:
+        'A missing key counts as 0. `ttl` applies only if the value has no TTL, so the counter starts again when the time is over.',
+      parameters: [keyParameter(limits.maxKeyBytes), DATABASE, BY, TTL, ACK],
+      responses: [
+        {
+          status: 200,
+          description: 'The sum. It can have more digits than a JavaScript number.',
+          contents: [{ type: JSON_FORM, schema: { type: 'integer', format: 'int64' }, example: 5 }],
+        },
+      ],
+      errors: ['NOT_AN_INTEGER', 'OVERFLOW', 'WRONG_TYPE', 'OUT_OF_MEMORY', ...WRITE_ERRORS],
+      handle: (exchange) => increment(exchange),
     },
   ]
 }
@@ -295,7 +296,7 @@ function keyList(keys: readonly Buffer[]): string {
 /** Returns a link to the same search, starting after `key`. */
 function linkTo(exchange: Exchange, cursor: Parameter<Buffer>, key: Buffer): string {
   const parameters = new URLSearchParams()
-  for (const parameter of [PREFIX, SUFFIX, VALUES, LIMIT]) {
+  for (const parameter of [DATABASE, PREFIX, SUFFIX, VALUES, LIMIT]) {
     const text = exchange.text(parameter)
     if (text !== null) parameters.set(parameter.name, text)
   }

@@ -92,9 +92,9 @@ export function rawValueRoutes(parts: RouteParts): Route[] {
     path: '/flush',
     permission: 'flushall',
     operationId,
-    tag: 'texts',
-    summary: 'Deletes all keys',
-    parameters: [],
+    tag: 'invalidation',
+    summary: 'Deletes all keys of one database',
+    parameters: [DATABASE],
     responses: [
       { status: 204, description: 'All keys were deleted.', contents: [] },
       {

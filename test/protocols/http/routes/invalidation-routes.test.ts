@@ -18,6 +18,7 @@ test('POST /invalidate deletes the keys with a prefix, or counts them', async ()
     }
     for (const key of ['user:1', 'user:2', 'cart:1']) cache.put(key, 'v')
     assert.is(await ask('?prefix=user%3A&dryrun=true'), '200 {"keys":2}')
+    assert.match(await ask('?prefix=user:*'), /^200 .*"hint":"a prefix is not a pattern/)
     assert.is(cache.held.size, 3)
     assert.is(await ask('?prefix=user:'), '204 ')
     assert.equal([...cache.held.keys()], ['cart:1'])

@@ -279,7 +279,7 @@ test('the documented limits are enforced', async ({ port, document }) => {
       assert.is((await call(port, `/search?${name}=${value}`)).status, 200, `${name}=${value}`)
     }
   }
-  assert.equal(search.map(({ name }) => name).sort(), ['cursor', 'limit', 'prefix', 'suffix', 'values'])
+  assert.equal(search.map(({ name }) => name).sort(), ['cursor', 'database', 'limit', 'prefix', 'suffix', 'values'])
   for (const path of ['/get/{key}', '/v1/{key}', '/keys/{key}', '/v1/keys/{key}']) {
     const key = document.paths[path]?.['get']?.parameters?.find(({ name }) => name === 'key')
     const length = Number(key?.schema['maxLength'])
