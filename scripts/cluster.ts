@@ -64,13 +64,13 @@ const passedOn = tokens.flatMap((token) => {
 
 const HOST = '127.0.0.1'
 /**
- * Each size and profile has its own folder. A smaller cluster would wait for the other members, and
- * a store cannot read the sharded data of a cache.
+ * Each size has its own folder, and so has a store. A smaller cluster would wait for the other
+ * members, and a store cannot read the sharded data of a cache.
  */
 const DATA_DIR =
   values['data-dir'] ??
   process.env['JACKDAW_DATA_DIR'] ??
-  `data/${values.nodes}-nodes${values.profile ? `-${values.profile}` : ''}`
+  `data/${values.nodes}-nodes${values.profile === 'store' ? '-store' : ''}`
 const names = Array.from({ length: nodes }, (_, i) => `jackdaw-${i}`)
 const seeds = names.map((name, i) => `${name}=${HOST}:${firstPort('gossip') + i}`).join(',')
 const children = names.map(startNode)

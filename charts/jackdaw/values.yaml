@@ -73,7 +73,8 @@ protocols:
   grpc: true
 
 # -- Further host names under which browsers are served without a login, such as `*.example.com`.
-# IP addresses, `localhost`, and the names of the Services, the Ingress and the HTTPRoute are allowed.
+# IP addresses, `localhost`, `NAME`, `NAME.NAMESPACE.svc`, `ingress.host` and `httpRoute.hostnames`
+# are always allowed.
 allowedHosts: []
 
 # -- How pods find each other. `kubernetes` asks the Kubernetes API, which also reports deleted pods

@@ -142,7 +142,7 @@ export function withClient<Options>(
     const url = settingsOfUrls(address ?? [])
     const database = common.database ?? url.database ?? null
     const options = command.opts() as Options
-    const credentials = url.auth ?? credentialsOf(common)
+    const credentials = credentialsOf(common, url.auth)
     const tls = tlsOf(common)
     const clients: JackdawClient[] = []
     const openClient = (changes: ClientOptions = {}): JackdawClient => {
@@ -178,13 +178,15 @@ export function withClient<Options>(
 }
 
 /**
- * Reads the user's password from a file or the environment. There is no option for the password
- * itself, because arguments are visible in the process list. The environment variables are the same
- * as the server's, so the command works inside a server pod without further setup. Empty variables
- * are ignored.
+ * Reads the user's password from a file, the URL or the environment, in this order. There is no
+ * option for the password itself, because arguments are visible in the process list. The
+ * environment variables are the same as the server's, so the command works inside a server pod
+ * without further setup. Empty variables are ignored.
  */
-function credentialsOf({ user = '', passwordFile }: CommonOptions): Credentials | null {
-  const { JACKDAW_PASSWORD: given = '', JACKDAW_PASSWORD_FILE: givenFile = '' } = process.env
+function credentialsOf(options: CommonOptions, ofUrl: Credentials | undefined): Credentials | null {
+  const { user = ofUrl?.username ?? '', passwordFile } = options
+  const { JACKDAW_PASSWORD = '', JACKDAW_PASSWORD_FILE: givenFile = '' } = process.env
+  const given = ofUrl?.password || JACKDAW_PASSWORD
   const file = passwordFile ?? (given === '' ? givenFile : '')
   const password = file === '' ? given : readPassword(file)
   if (password !== '') return user === '' ? { password } : { username: user, password }
@@ -216,8 +218,9 @@ function readPassword(file: string): string {
  * manifest may set an environment variable to an empty string.
  */
 function listOf(text: string): string[] {
+  // The password in a URL may contain a comma.
   return text
-    .split(',')
+    .split(text.includes('@') ? /,(?=\s*rediss?:)/ : ',')
     .map((address) => address.trim())
     .filter((address) => address !== '')
 }

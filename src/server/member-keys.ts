@@ -49,8 +49,9 @@ export interface MemberKeysOptions {
  * reached from other machines in that case.
  */
 export function hostForMembers(options: Options, hasKeys: boolean): string {
-  const { advertiseHost, discovery, host, memberVerify } = options
-  if (hasKeys || memberVerify === 'off' || !hasLogins(options) || isLoopback(host)) return host
+  const { advertiseHost, discovery, host, memberVerify, tlsClients } = options
+  const needsLogin = hasLogins(options) || tlsClients === 'require'
+  if (hasKeys || memberVerify === 'off' || !needsLogin || isLoopback(host)) return host
   if (isLoopback(advertiseHost)) return advertiseHost
   if (discovery === 'none') return '127.0.0.1'
   throw new Error(

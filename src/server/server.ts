@@ -298,12 +298,13 @@ export class Server {
     // the slots of a crashed member during that time.
     await new Promise<void>((resolve) => this.#clock.after(drainMs, resolve))
     const all = await new Promise<boolean>((resolve) => this.#node.transfer(stopTimeoutMs - drainMs, resolve))
+    const areAllStopping = this.#node.clusterInfo.members().every((member) => member.leaving || !isLive(member))
     await this.#protocolServers.close(Math.max(0, Math.min(LAST_REQUESTS_MS, deadlineMs - this.#clock.now())))
     await new Promise<void>((resolve) => this.#node.stop(LEAVE_MS, resolve))
     await this.#close()
     if (wasSingle && isSingle()) this.#logger.info({}, 'stopped')
     else if (all) this.#logger.info({ all }, 'stopped: all slots transferred')
-    else if (this.#persistence !== null)
+    else if (this.#persistence !== null && areAllStopping)
       this.#logger.info({ all }, 'stopped: the remaining slots stay in the data directory')
     else this.#logger.warn({ all }, 'stopped: some slots could not be transferred')
     return all
@@ -373,6 +374,8 @@ async function openSockets(options: Options, { clock, random, logger }: ServerPa
   const unshardedDatabases = databaseBits(options.unshardedDatabases)
   const keys = await MemberKeys.open(options, clock, logger)
   const host = hostForMembers(options, keys.gossip.hasKeys)
+  if (host !== options.host)
+    logger.info({ host }, 'there is a login but no member key: only members on this machine can join')
   const gossip = await Gossip.open(
     { host, port: options.gossipPort, clusterId, unshardedDatabases, keys: keys.gossip },
     { clock, random, logger },

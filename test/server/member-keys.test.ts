@@ -75,6 +75,7 @@ test('a member with a login but without member keys is closed to members of othe
   const hostOf = (flags: string, hasKeys: boolean = false): string =>
     hostForMembers(readOptions(['--host=*', ...flags.split(' ')], {}, machine), hasKeys)
   assert.is(hostOf('--password=p'), '127.0.0.1')
+  assert.is(hostOf('--tls-clients=require --tls-ca-file=a --tls-cert-file=b --tls-key-file=c'), '127.0.0.1')
   assert.throws(() => hostOf('--acl-file=users --seeds=b=b:1'), /JACKDAW_MEMBER_KEYS.*--member-verify=off/)
   assert.is(hostOf('--password=p --seeds=b=b:1', true), '0.0.0.0')
   assert.is(hostOf('--password=p --seeds=b=b:1 --member-verify=off'), '0.0.0.0')

@@ -5,11 +5,15 @@
 
 {{/* The name of all objects. At most 52 characters, because a label of the pods appends a hyphen and a hash of 10 characters. */}}
 {{- define "jackdaw.fullname" -}}
+{{- include "jackdaw.shortened" (list (include "jackdaw.longName" .) 52) -}}
+{{- end -}}
+
+{{- define "jackdaw.longName" -}}
 {{- $name := default .Release.Name .Values.fullnameOverride -}}
 {{- if and (not .Values.fullnameOverride) (not (contains (include "jackdaw.name" .) .Release.Name)) -}}
 {{- $name = printf "%s-%s" .Release.Name (include "jackdaw.name" .) -}}
 {{- end -}}
-{{- include "jackdaw.shortened" (list $name 52) -}}
+{{- $name -}}
 {{- end -}}
 
 {{/* Arguments: a name and its maximum length. A longer name ends in a hash, so that different names stay different. */}}
@@ -260,7 +264,8 @@ may start without it.
 {{- if $members.existingSecret -}}
 {{- dict "name" (tpl $members.existingSecret .) "key" $members.secretKey | toYaml -}}
 {{- else -}}
-{{- $isOptional := or (not (include "jackdaw.authSecret" .)) (eq $members.verify "off") -}}
+{{- $needsLogin := or (include "jackdaw.authSecret" .) (eq .Values.tls.clients "require") -}}
+{{- $isOptional := or (not $needsLogin) (eq $members.verify "off") -}}
 {{- dict "name" (printf "%s-members" (include "jackdaw.fullname" .)) "key" "keys" "isOwn" true "isOptional" $isOptional | toYaml -}}
 {{- end -}}
 {{- end -}}
@@ -297,7 +302,7 @@ and isOwn if the chart creates the secret. Empty without a login.
 {{/* The secret with the certificate for clients. Empty without TLS. */}}
 {{- define "jackdaw.tlsSecret" -}}
 {{- with .Values.tls -}}
-{{- if .certManager.enabled -}}{{ include "jackdaw.fullname" $ }}-tls{{- else -}}{{ tpl .existingSecret $ }}{{- end -}}
+{{- if .certManager.enabled -}}{{ include "jackdaw.fullname" $ }}-tls{{- else -}}{{ .existingSecret }}{{- end -}}
 {{- end -}}
 {{- end -}}
 

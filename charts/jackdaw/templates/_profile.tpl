@@ -28,7 +28,7 @@
 {{- end -}}
 
 {{- define "jackdaw.unshardedDatabases" -}}
-{{- include "jackdaw.option" (list . "unshardedDatabases") | default "none" -}}
+{{- include "jackdaw.option" (list . "unshardedDatabases") | default "none" | splitList "," | sortAlpha | join "," -}}
 {{- end -}}
 
 {{/* Not empty if each pod has a volume. */}}

@@ -36,11 +36,15 @@ options, and the Kubernetes API the objects.
 
 {{/* Changes that a rolling update cannot make. */}}
 {{- define "jackdaw.validateUpgrade" -}}
+{{- $cut := include "jackdaw.longName" . | trunc 52 | trimSuffix "-" -}}
+{{- if and .Release.IsUpgrade (ne $cut (include "jackdaw.fullname" .)) (lookup "apps/v1" "StatefulSet" .Release.Namespace $cut) -}}
+{{- fail (printf "this chart shortens long names differently, and would replace the installed cache by an empty one: set fullnameOverride=%s" $cut) -}}
+{{- end -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "jackdaw.fullname" .) -}}
 {{- $wanted := include "jackdaw.unshardedDatabases" $ -}}
 {{- $installed := dig "metadata" "annotations" "jackdaw/unsharded-databases" $wanted . -}}
 {{- if ne $installed $wanted -}}
-{{- fail (printf "the profile %s with these options changes unshardedDatabases from %s to %s, which a rolling update cannot do. Nothing was changed. Run `jackdaw backup`, uninstall the release, delete the claims of its volumes, install it again, and run `jackdaw restore`" $.Values.profile $installed $wanted) -}}
+{{- fail (printf "the profile %s with these options changes unshardedDatabases from %s to %s, which a rolling update cannot do. Nothing was changed. Stop the writers, run `jackdaw backup`, and save a generated password. Then uninstall the release, delete the claims data-NAME-N, install it again with that password, and run `jackdaw restore`" $.Values.profile $installed $wanted) -}}
 {{- end -}}
 {{- if ne (empty .spec.volumeClaimTemplates) (include "jackdaw.hasVolumes" $ | empty) -}}
 {{- fail (printf "Kubernetes cannot add or remove the volumes of a StatefulSet. Nothing was changed. Set persistence.enabled=%t, or follow \"Add volumes to an installed release\" in docs/guides/data-on-disk.md" (not (empty .spec.volumeClaimTemplates))) -}}
@@ -80,7 +84,7 @@ options, and the Kubernetes API the objects.
 {{- $create := printf "kubectl --namespace %s create secret generic %s" .Release.Namespace (include "jackdaw.fullname" .) -}}
 {{- $keys := include "jackdaw.memberSecret" . | fromYaml -}}
 {{- if and $keys.isOwn (not $keys.isOptional) -}}
-{{- fail (printf "a login protects nothing without member keys, and the chart cannot create them without access to the cluster, as with `helm template` or Argo CD. Set members.existingSecret=%s, and run: %s-members --from-literal=keys=\"$(openssl rand -base64 32)\"" $keys.name $create) -}}
+{{- fail (printf "a login protects nothing without member keys, and the chart cannot create them without access to the cluster, as with `helm template` or Argo CD. For a preview, use --dry-run=server. Otherwise set members.existingSecret=%s, and run: %s-members --from-literal=keys=\"$(openssl rand -base64 32)\"" $keys.name $create) -}}
 {{- end -}}
 {{- if and .Values.auth.enabled (not $given) -}}
 {{- fail (printf "the chart cannot keep a generated password without access to the cluster, as with `helm template` or Argo CD. Set auth.existingSecret=%s-auth, and run: %s-auth --from-literal=password=\"$(openssl rand -hex 16)\"" (include "jackdaw.fullname" .) $create) -}}
@@ -211,7 +215,7 @@ options, and the Kubernetes API the objects.
 {{- end -}}
 {{- range .Values.extraEnv -}}{{- $_ := set $given (printf "extraEnv has %s" .name) .name -}}{{- end -}}
 {{- range $what, $variable := $given -}}
-{{- if or (has $variable $taken) (regexMatch "^JACKDAW_(HOST|[A-Z]+_PORT|REPLICAS|UNSHARDED_DATABASES)$" $variable) -}}
+{{- if or (has $variable $taken) (regexMatch "^JACKDAW_(HOST|[A-Z]+_PORT|ACK|REPLICAS|UNSHARDED_DATABASES)$" $variable) -}}
 {{- fail (printf "%s, which the chart controls: use the value of the chart if there is one" $what) -}}
 {{- end -}}
 {{- end -}}

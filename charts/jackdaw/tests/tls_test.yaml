@@ -6,6 +6,8 @@ templates:
 release:
   name: jackdaw
   namespace: caches
+set:
+  members.existingSecret: keys
 tests:
   - it: has no certificate by default
     asserts:

@@ -12,7 +12,7 @@
  *
  * The examples assume `const cache = new JackdawClient(...)` and an empty cache.
  */
-import { OutcomeUnknownError, ServerError } from './errors.ts'
+import { NotJsonError, OutcomeUnknownError, ServerError } from './errors.ts'
 import { parseInfo, type ServerInfo } from './info.ts'
 import { jsonTextOf, parseJson, toJson } from './json.ts'
 import { type JsonLoadOptions, type LoadCounters, type LoadOptions, Loads, loadedBytes } from './loads.ts'
@@ -209,7 +209,8 @@ export class JackdawClient {
   /**
    * Replaces a JSON value by the result of `change`, and returns the new value. `change` receives
    * the current value, or null if the key does not exist. If another client writes the key in the
-   * meantime, `change` is called again with the new value.
+   * meantime, `change` is called again with the new value. Rejects with `NotJsonError` if the value
+   * was stored as text.
    *
    * Without `ttlMs`, the key keeps its remaining TTL. Without `tags`, it keeps its tags.
    * `timeoutMs` applies to each read and write.
@@ -223,7 +224,8 @@ export class JackdawClient {
     const tagged = tags === undefined ? ['KEEPTAGS'] : tagWords(tags)
     for (;;) {
       const entry = await this.getEntry(key, call)
-      const value = await change(entry === null ? null : parseJson<T>(key, jsonTextOf(entry)))
+      if (entry?.json === false) throw new NotJsonError(Buffer.from(key).toString())
+      const value = await change(entry === null ? null : parseJson<T>(key, entry.value))
       const condition = entry === null ? ['NX'] : ['IFVERSION', entry.version]
       const command = [
         'SETJSON',

@@ -71,12 +71,19 @@ async function exportAll({
   return losses.exitCode
 }
 
-async function importAll({ client, openClient, terminal, json, operands }: Session<unknown>): Promise<ExitCode> {
+async function importAll({
+  client,
+  database: selected,
+  openClient,
+  terminal,
+  json,
+  operands,
+}: Session<unknown>): Promise<ExitCode> {
   const path = operands[0] as string | undefined
   const source = path === undefined ? null : await openFile(path)
   const counts: ImportCounts = { imported: 0, asText: 0, expired: 0 }
   const losses = new Losses(terminal, json)
-  const clients = new Map([[0, client]])
+  const clients = new Map([[selected ?? 0, client]])
   const clientOf = (database: number): JackdawClient => {
     const known = clients.get(database) ?? openClient({ database })
     clients.set(database, known)

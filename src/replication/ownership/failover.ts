@@ -620,8 +620,8 @@ export class Failover {
           continue
         }
         // Without a usable copy, the slot starts empty, and leftover entries are removed. As an
-        // exception, the only member of a cluster keeps the entries that it could load from damaged
-        // files.
+        // exception, a single member outside Kubernetes keeps the entries that it could load from
+        // damaged files.
         const keeps = copy !== null || (members.isStandalone() && table.copyTerm(slot) === null)
         if (!keeps && table.hasCopy(slot)) streams.discard(slot)
         if (discards.slots.has(slot)) continue

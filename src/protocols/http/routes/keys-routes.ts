@@ -175,7 +175,11 @@ function create(limits: Limits, schema: ObjectSchema, exchange: Exchange, body: 
   const key = readKey(properties.get('key') as JsonScanner, limits.maxKeyBytes)
   const { value, kind } = readValue(properties.get('value') as JsonScanner, body, limits.maxValueBytes, key)
   store(exchange, key, value, kind, () => {
-    exchange.header('location', `/keys/${encodeURIComponent(key.toString())}`)
+    const { database } = exchange.cache
+    exchange.header(
+      'location',
+      `/keys/${encodeURIComponent(key.toString())}${database === 0 ? '' : `?database=${database}`}`,
+    )
     exchange.send(201, JSON_TYPE, recordOf(key, entryOf(value, kind)))
   })
 }

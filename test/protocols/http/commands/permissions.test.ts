@@ -89,7 +89,7 @@ test('a web page of another origin can run no command', () =>
 
 test('without configured users, a request for a public name cannot administrate', () =>
   Member.during({}, async (member) => {
-    const rebound = { host: 'example.com', origin: 'http://example.com' }
+    const rebound = { host: 'example.com' }
     assert.is(await member.post('/', ['SLOWLOG', 'RESET']), '200 {"result":"OK"}')
     assert.match(await member.post('/', ['SLOWLOG', 'RESET'], rebound), /^400 {"error":"NOPERM/)
     assert.match(await member.post('/', ['CONFIG', 'SET', 'maxclients', 1], rebound), /^400 {"error":"NOPERM/)
