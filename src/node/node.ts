@@ -277,7 +277,6 @@ export class Node {
         clock,
         hybrid: this.#hybrid,
         logger,
-        background: this.background,
         store: this.#store,
         calls: this.#calls,
         relayedCalls: this.#relay,

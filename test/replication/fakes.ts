@@ -4,7 +4,6 @@
  */
 
 import * as assert from 'uvu/assert'
-import { Background } from '../../src/lib/background.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import type { Delta } from '../../src/model/delta.ts'
@@ -85,7 +84,6 @@ export function contextOf(
 ): Context {
   const context = {
     changes: new ChangeStream({ ...given, changesUntilMs: () => Number.NEGATIVE_INFINITY, acknowledge: () => {} }),
-    background: new Background(given.clock),
     hybrid: new HybridClock(given.clock),
     logger: SILENT,
     store: newStore(),

@@ -2,8 +2,6 @@
  * The dependencies and the state that all parts of replication share. `Replication` creates this
  * context from the options that `node.ts` passes.
  */
-
-import type { Background } from '../../lib/background.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { Entry } from '../../model/entry.ts'
@@ -70,7 +68,6 @@ export interface ListedVoters {
 export interface ReplicationOptions {
   readonly self: () => PeerIdentity
   readonly clock: Clock
-  readonly background: Background
   readonly hybrid: HybridClock
   readonly logger: Logger
   readonly store: SlotStore

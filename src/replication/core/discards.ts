@@ -8,8 +8,7 @@
  * a failover. A discard keeps the entries that are newer than anything the slot had when the
  * discard began.
  */
-
-import type { Background } from '../../lib/background.ts'
+import { type Clock, coalesced } from '../../lib/clock.ts'
 import type { Entry } from '../../model/entry.ts'
 import { SLOT_ENTRIES_PER_TURN } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
@@ -53,11 +52,14 @@ export class Discards {
   /** For each slot: the removals of entries that have not finished, oldest first. */
   readonly #pending = new Map<number, Discard[]>()
   #examinedInTurn = 0
-  readonly #background: Background
+  readonly #continueSoon: () => void
 
-  constructor({ background, store }: { readonly background: Background; readonly store: SlotStore }) {
-    this.#background = background
+  constructor({ clock, store }: { readonly clock: Clock; readonly store: SlotStore }) {
     this.#store = store
+    this.#continueSoon = coalesced(clock, 'soon', () => {
+      this.#examinedInTurn = 0
+      if (this.#pending.size > 0) this.#continue()
+    })
   }
 
   /**
@@ -101,12 +103,7 @@ export class Discards {
   #continue(): void {
     while (this.#pending.size > 0 && this.#examinedInTurn < DELETED_ENTRIES_PER_TURN)
       this.#step(this.#pending.keys().next().value as number)
-    this.#background.run(this.#nextTurn)
-  }
-
-  readonly #nextTurn = (): void => {
-    this.#examinedInTurn = 0
-    if (this.#pending.size > 0) this.#continue()
+    this.#continueSoon()
   }
 
   #step(slot: number): void {

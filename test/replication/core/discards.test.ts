@@ -1,7 +1,6 @@
 /** Discards: how much a turn removes, and which entries stay. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Background } from '../../../src/lib/background.ts'
 import { Entry } from '../../../src/model/entry.ts'
 import { SLOT_ENTRIES_PER_TURN, slotOf } from '../../../src/model/slot.ts'
 import { Discards } from '../../../src/replication/core/discards.ts'
@@ -21,7 +20,7 @@ function entryOf(key: string, ms: number): Entry {
 function filled(count: number) {
   const [clock, store] = [new FakeClock(), newStore()]
   for (let ms = 1; ms <= count; ms++) store.apply(entryOf(String(ms), ms), 0)
-  return { clock, store, discards: new Discards({ background: new Background(clock), store }) }
+  return { clock, store, discards: new Discards({ clock, store }) }
 }
 
 test('one turn examines a limited number of entries, and `finish` completes an ordinary slot', () => {
