@@ -2,7 +2,8 @@
  * The cost of an ordinary load. A saturated server handles many requests in each turn and message.
  * At this pace it handles one or two, so a request costs several times as much.
  */
-import { BOTH_CORES } from '../machine.ts'
+import type { Profile } from '../../src/config/profiles.ts'
+import { BOTH_CORES, HOST } from '../machine.ts'
 import type { Section } from '../report.ts'
 import type { Plan } from '../rounds.ts'
 import { cpuMicrosOf, type ServerProcess } from '../server-process.ts'
@@ -35,22 +36,32 @@ export async function measurePaced({ quick }: Plan): Promise<Section> {
     for (const server of pair) server.moveTo(BOTH_CORES)
     return measure(pair, [pair[0]], 1000).finally(() => Promise.all(pair.map((server) => server.end())))
   }
-  const members = async (count: number): Promise<string[]> => {
-    await using pods = await Pods.start(count, DEFAULT_STORE_MIB)
-    return await measure(pods.all, pods.all, count * 20_000)
+  const members = async (count: number, profile: Profile = 'cache'): Promise<string[]> => {
+    await using pods = await Pods.start(count, DEFAULT_STORE_MIB, { isPersistent: profile === 'store' }, { profile })
+    const asked = profile === 'store' ? [await primaryOf(pods)] : pods.all
+    return await measure(pods.all, asked, asked.length * 20_000)
   }
   return {
     title: 'An ordinary load',
     text:
       `Cores of all processes together, and p50 and p99 in ms. Clients read ${keys.toLocaleString('en')} keys of ` +
       `${VALUE.length} B at their own pace, and one request in twenty is a write. The three members run as in the ` +
-      'chart, and forward two of three requests over TLS. Servers and load share two cores.',
+      'chart. As a cache, they forward two of three requests over TLS. Servers and load share two cores.',
     head: ['requests per second', ...RATES.map((rate) => rate.toLocaleString('en'))],
     rows: [
       ['Valkey with a replica', ...(await valkey())],
       ['one member', ...(await members(1))],
-      ['three members', ...(await members(3))],
+      ['three members, `cache`', ...(await members(3))],
+      ['three members, `read-heavy`', ...(await members(3, 'read-heavy'))],
+      ['three members, `store`, at the primary', ...(await members(3, 'store'))],
     ],
     notes: [],
   }
+}
+
+/** The member to which the Service of the primary leads. The names end in the members' numbers. */
+async function primaryOf(pods: Pods): Promise<ServerProcess> {
+  const response = await fetch(`http://${HOST}:${pods.at(0).httpPort}/explain/key`)
+  const { primary } = (await response.json()) as { primary: string }
+  return pods.at(Number(primary.at(-1)))
 }
