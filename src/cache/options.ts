@@ -56,7 +56,7 @@ export const FULL_BATCH_BYTES = 256 * 1024
  */
 export const MAX_COLLECT_MS = 0.5
 /**
- * The longest that a batch is held back while an earlier batch to the same member is unanswered.
+ * The longest that a batch is held back while earlier batches to the same member are unanswered.
  * Lower: more batches to a slow member.
  */
 export const MAX_HELD_MS = 20
@@ -225,3 +225,8 @@ export const SELECTED_BYTES = 1024 * 1024
 export const MAX_SELECTIONS = 4
 /** An unused selection is dropped after this time. Lower: slow clients cause more passes. */
 export const SELECTION_IDLE_MS = 2000
+/**
+ * The next batch to a member is held back while this many are unanswered. Higher: smaller batches.
+ * With 1, a request waits half a round trip more on average.
+ */
+export const MAX_UNANSWERED_BATCHES = 2

@@ -4,8 +4,8 @@
  * operation.
  *
  * A message costs as much as dozens of operations, so batches grow with the load. A batch is sent
- * once an event-loop turn has added nothing and the previous batch is answered. The clients that
- * were waiting for the previous batch then have time to add their next requests. Responses to the
+ * once an event-loop turn has added nothing and at most one earlier batch is unanswered. The
+ * clients that were waiting for a batch then have time to add their next requests. Responses to the
  * batches of other members wait for the same turn, so that both travel in one message.
  *
  * Order: the receiver executes a batch in order. After the first operation that it does not
@@ -33,7 +33,13 @@ import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import { reportOutcome } from '../execute/executor.ts'
 import { AckMode, isIdempotent, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
-import { COPY_TIMEOUT_SHARE, MAX_BATCHED_BYTES, MAX_COLLECT_MS, MAX_HELD_MS } from '../options.ts'
+import {
+  COPY_TIMEOUT_SHARE,
+  MAX_BATCHED_BYTES,
+  MAX_COLLECT_MS,
+  MAX_HELD_MS,
+  MAX_UNANSWERED_BATCHES,
+} from '../options.ts'
 import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
 import { whenRoom } from '../response-room.ts'
 import { Batch, type BatchKind, type SlotRetry, type Unexecuted } from './batch.ts'
@@ -207,7 +213,8 @@ export class BatchSender {
 
   /**
    * Sends the deferred responses and collected batches, unless more operations keep arriving. A
-   * batch waits up to `MAX_HELD_MS` while an earlier batch to the same member is unanswered.
+   * batch waits up to `MAX_HELD_MS` while too many earlier batches to the same member are
+   * unanswered.
    */
   #sendCollected(): void {
     const nowMs = this.#context.clock.cachedNow()
@@ -224,7 +231,8 @@ export class BatchSender {
     const leaving = this.#collecting
     this.#collecting = []
     for (const batch of leaving) {
-      if (batch.kind !== 'acknowledged' && this.#underWay.has(batch.name) && nowMs - batch.receivedMs < MAX_HELD_MS)
+      const isWindowFull = (this.#underWay.get(batch.name) ?? 0) >= MAX_UNANSWERED_BATCHES
+      if (batch.kind !== 'acknowledged' && isWindowFull && nowMs - batch.receivedMs < MAX_HELD_MS)
         this.#collecting.push(batch)
       else this.#dispatch(batch)
     }
