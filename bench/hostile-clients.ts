@@ -19,19 +19,18 @@ export type Attack = (target: Target, signal: AbortSignal) => Promise<unknown>
 const MIB = 2 ** 20
 const LARGE = 'x'.repeat(1_000_000)
 const LARGEST = 'x'.repeat(7 * MIB)
-/** The idle connections leave this many for the other attacks. */
-const SPARE_CONNECTIONS = 400
+/** The idle connections of each protocol leave this many for the other attacks. */
+const SPARE_CONNECTIONS = 100
 const HTTP2_START = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0', 'latin1')
 const HOG = "local t = {} for i = 1, 1e9 do t[i] = string.rep('x', 1e5) .. i end"
 
 export const ATTACKS: Readonly<Record<string, Attack>> = {
   'all allowed connections': ({ resp, http, text, grpc, maxClients }, signal) => {
-    const count = maxClients - SPARE_CONNECTIONS
     return Promise.all([
-      idle(resp, count, command('GET', 'small-1'), signal),
-      idle(http, count, request('GET /get/small-1'), signal),
-      idle(text, count, Buffer.from('GET small-1\r\n'), signal),
-      idle(grpc, count, HTTP2_START, signal),
+      idle(resp, maxClients, command('GET', 'small-1'), signal),
+      idle(http, maxClients, request('GET /get/small-1'), signal),
+      idle(text, maxClients, Buffer.from('GET small-1\r\n'), signal),
+      idle(grpc, maxClients, HTTP2_START, signal),
     ])
   },
   'large requests that never end': ({ resp, http }, signal) =>
@@ -84,6 +83,15 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       repeat(resp, 48, queued, 'listens', signal),
     ])
   },
+  'large transactions': ({ resp }, signal) => {
+    const batch = (i: number): Buffer => {
+      const writes = times(i < 6 ? 10_000 * (i + 1) : 10_000, (n) =>
+        command('SET', i % 2 === 0 ? `k${n}` : `{${i}}${n}`, 'v'),
+      )
+      return Buffer.concat([command('MULTI'), ...writes, command('EXEC')])
+    }
+    return repeat(resp, 12, batch, 'reads', signal)
+  },
   'scripts that fill their memory': ({ resp }, signal) =>
     repeat(
       resp,
@@ -120,10 +128,16 @@ function repeat(
 
 async function idle(port: number, count: number, message: Buffer, signal: AbortSignal): Promise<void> {
   const sockets: Socket[] = []
-  for (let i = 0; i < count && !signal.aborted; i++) {
-    sockets.push(open(port, message).resume())
+  let isRefused = false
+  for (let i = 0; i < count && !isRefused && !signal.aborted; i++) {
+    sockets.push(
+      open(port, message)
+        .resume()
+        .on('end', () => (isRefused = true)),
+    )
     if (i % 100 === 0) await pause(20)
   }
+  for (const socket of sockets.splice(0, SPARE_CONNECTIONS)) socket.destroy()
   if (!signal.aborted) await once(signal, 'abort')
   for (const socket of sockets) socket.destroy()
 }

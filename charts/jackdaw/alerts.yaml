@@ -102,7 +102,7 @@
   labels: { severity: warning }
   annotations:
     summary: A member refuses connections.
-    description: "{{ $labels.pod }} has as many {{ $labels.protocol }} connections as maxClients allows. It refuses {{ $value | humanize }} connections a second."
+    description: "{{ $labels.pod }} has as many {{ $labels.protocol }} connections as maxClients or its memory allows. It refuses {{ $value | humanize }} connections a second."
 - alert: JackdawMemoryNearLimit
   expr: max by (pod) (jackdaw_process_resident_memory_bytes{<selector>}) > 0.92 * max by (pod) (jackdaw_container_memory_limit_bytes{<selector>})
   for: 10m

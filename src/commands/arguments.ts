@@ -5,7 +5,7 @@
  * asks for one. The offsets are valid until the parser reads the next command. A caller that needs
  * the arguments for longer uses `copyAll`.
  */
-import { NO_BYTES } from '../lib/bytes.ts'
+import { type ByteReader, NO_BYTES } from '../lib/bytes.ts'
 
 /** The maximum number of arguments of one command. */
 export const MAX_ARGUMENTS = 1024 * 1024
@@ -142,6 +142,18 @@ export function argumentsOf(words: readonly Buffer[]): Arguments {
   for (const { length } of words) {
     args.add(at, at + length)
     at += length
+  }
+  return args
+}
+
+/** Reads a u32 and as many blocks. The arguments point into the reader's buffer. */
+export function readArguments(reader: ByteReader): Arguments {
+  const args = new Arguments()
+  args.reset(reader.buffer)
+  for (let more = reader.u32(); more > 0; more--) {
+    const length = reader.u32()
+    const start = reader.skip(length)
+    args.add(start, start + length)
   }
   return args
 }

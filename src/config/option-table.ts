@@ -201,13 +201,6 @@ function valueBytesFor(maxMemoryBytes: number): number {
  */
 const BODY_PER_VALUE_BYTE = 11 / 8
 
-/**
- * The default of `maxClients` is the container's memory divided by this, but at most
- * `DEFAULT_CLIENTS`.
- */
-const BYTES_PER_CLIENT = 512 * KIB
-const DEFAULT_CLIENTS = 10_000
-
 export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]> } = {
   profile: {
     type: { kind: 'choice', values: Object.keys(PROFILES) as Profile[] },
@@ -509,19 +502,17 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: ({ maxMemoryBytes = GIB, maxBodyBytes = 16 * MIB }) =>
       Math.max(2 * maxBodyBytes, Math.min(MOST_DEFAULT_INPUT_BYTES, Math.floor(maxMemoryBytes * DEFAULT_INPUT_SHARE))),
     fallbackText: 'a sixteenth of `maxMemoryBytes` up to 128MiB, at least twice `maxBodyBytes`',
-    doc: 'Memory for waiting requests, unread responses and subscriptions of all clients together, outside `maxMemoryBytes`. Requests with large responses wait until it has room. If the rest exceeds it, the connection that uses the most is closed. Also the memory limit of a script, within 32MiB and 64MiB.',
+    doc: 'Memory for waiting requests, unread responses and subscriptions of all clients together, outside `maxMemoryBytes`. Large requests, and requests with large responses, wait until it has room. If the rest exceeds it, the connection that uses the most is closed. Also the memory limit of a script, within 32MiB and 64MiB.',
     higher: 'more large requests and responses can be in progress at the same time',
-    lower: 'large responses wait longer, and large requests that arrive at the same time are rejected earlier',
+    lower: 'large requests and responses wait longer',
   },
   maxClients: {
     type: { kind: 'integer', unit: 'count', min: 1, max: 1_000_000 },
-    fallback: (_, { memoryLimitBytes }) =>
-      Math.min(DEFAULT_CLIENTS, Math.ceil((memoryLimitBytes ?? Number.POSITIVE_INFINITY) / BYTES_PER_CLIENT)),
-    fallbackText: '10000, or 2 for each MiB of the container limit if that is less',
+    fallback: 10_000,
     doc:
-      'Maximum number of connections of each protocol server (HTTP, RESP, text, gRPC). Further connections receive an error and are closed. At the start, ' +
+      'Maximum number of connections of each protocol server (HTTP, RESP, text, gRPC). Further connections receive an error and are closed, also if the memory for connections is used up. At the start, ' +
       'the value is lowered to what the limit of open files allows: (limit - 256) / 4.',
-    higher: 'more clients; each uses a file descriptor and about 20 KiB of memory',
+    higher: 'more clients; each uses a file descriptor and 7 to 23 KiB of memory',
     lower: 'a flood of connections is rejected earlier',
   },
   outputBufferLimitBytes: {

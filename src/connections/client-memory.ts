@@ -6,30 +6,30 @@
  *    (`room-queue.ts`).
  * 2. If a client does not read its responses, its further requests are not executed, but its input
  *    is still read.
- * 3. Input, state, pushed messages and small responses cannot wait for memory. If they alone exceed
+ * 3. Received input, state, pushed messages and small responses cannot wait. If they alone exceed
  *    the budget or the limit for one connection, the connection that holds the most of them is
  *    closed. That is counted and logged. Redis 7 calls it client eviction (`maxmemory-clients`).
  * 4. Reading from a connection pauses only for a wait that ends without any action of its client.
- *    The oldest unfinished request always continues.
  *
  * Each protocol server opens one account for each connection, and reports every change of the
  * connection's memory use to it. The accounts are also the list of clients for `TOP`.
  *
- * If many large requests arrive at once, they are slowed down instead of rejected. While the
- * buffered input exceeds a quarter of the budget, reading is paused on each connection whose input
- * grows, except the one with the oldest input. The connection that was paused first resumes when
- * others have released as much input as it holds, or when no connection has resumed for 100 ms. It
- * is not paused again before its input is used up. So a client that stalls within a request delays
- * the others by 100 ms, and no client waits for another one to read or write.
+ * If many large requests arrive at once, they take turns. While the buffered input exceeds a
+ * quarter of the budget, reading is paused on each connection whose input grows. The connection
+ * that has the turn is read until its request is done, so half-read requests cannot deadlock. A
+ * client that stalls loses its turn. Small requests never wait.
  */
 
 import assert from 'node:assert/strict'
-import type { Clock, Timer } from '../lib/clock.ts'
+import { Budget } from '../lib/budget.ts'
+import { type Clock, coalesced } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { ClientGroup } from '../observability/top/top-report.ts'
+import { ConnectionGate } from './connection-gate.ts'
 import { Room, RoomQueue } from './room-queue.ts'
+import { type Ports, SendQueues } from './send-queues.ts'
 
-/** The interface through which `ClientMemory` measures, pauses and closes a connection. */
+/** The interface through which `ClientMemory` measures and closes a connection. */
 export interface MemoryClient {
   /** Protocol and address, for the log: `resp 10.0.0.7:51234`. */
   readonly description: string
@@ -52,11 +52,25 @@ export interface MemoryClient {
    * bytes sent since the connection was opened.
    */
   measureOutput(): number
-  /**
-   * Pauses or resumes reading from the connection. Absent if the library that reads the connection
-   * cannot pause.
-   */
-  holdInput?(held: boolean): void
+}
+
+/** The interface through which `ClientMemory` slows down the input of a connection. */
+export interface InputFlow {
+  readonly socket: Ports & { readonly bytesRead: number }
+  /** Whether the client is waiting for this member to execute a request. */
+  readonly isExecuting: boolean
+  /** Pauses or resumes reading from the connection. */
+  holdInput(isHeld: boolean): void
+}
+
+/** The right of one connection to be read while the others are paused. */
+interface Turn {
+  readonly account: ClientAccount
+  /** The socket's `bytesRead` at the start of the turn, and when it last made progress. */
+  readonly startBytes: number
+  progressBytes: number
+  /** The number of checks since that progress. */
+  checks: number
 }
 
 export interface ClientMemoryLimits {
@@ -64,6 +78,10 @@ export interface ClientMemoryLimits {
   readonly connectionBytes: number
   /** The memory budget of all client connections together. */
   readonly totalBytes: number
+  /** The memory for the open connections themselves, in addition to `totalBytes`. */
+  readonly socketBytes?: number
+  /** The memory for executing transactions, in addition to `totalBytes`. Default: as much again. */
+  readonly executionBytes?: number
 }
 
 /**
@@ -72,7 +90,14 @@ export interface ClientMemoryLimits {
  * may still double its input buffer once.
  */
 const PAUSE_SHARE = 1 / 4
-const MAX_WAIT_MS = 100
+/** A connection whose input is at most this fraction of the budget is never paused. */
+const SMALL_INPUT_SHARE = 1 / 2048
+/**
+ * A connection loses its turn if it sends less than `progressBytes` within `stalledChecks` checks,
+ * or within `executingChecks` while its request is executed. Fewer checks: a lost packet ends a
+ * turn, and half-read requests pile up. More: a client that hangs delays the others for longer.
+ */
+const TURN = { checkMs: 100, progressBytes: 64 * 1024, stalledChecks: 4, executingChecks: 100 } as const
 /** The limit for one response is never below this size, so that a whole collection always fits. */
 const LARGEST_RESPONSE_BYTES = 64 * 1024 * 1024
 const MAX_NAME_CHARS = 100
@@ -80,7 +105,9 @@ const MAX_NAME_CHARS = 100
 export class ClientMemory {
   readonly limits: ClientMemoryLimits
   readonly rooms: RoomQueue
-  readonly #clock: Clock
+  readonly gate: ConnectionGate
+  /** Large transactions wait here for the memory that their execution takes. */
+  readonly executions: Budget
   readonly #logger: Logger
   readonly #open = new Set<ClientAccount>()
   /**
@@ -90,12 +117,8 @@ export class ClientMemory {
   readonly #holding = new Set<ClientAccount>()
   /** The paused connections, in the order in which they were paused. */
   readonly #paused = new Set<ClientAccount>()
-  /**
-   * When reading was last resumed on a paused connection, by `Clock.now`. Until the first
-   * connection is resumed, this is the time at which the first connection was paused.
-   */
-  #resumedMs = 0
-  #watching: Timer | null = null
+  #turn: Turn | null = null
+  readonly #checkLater: () => void
   inputBytes = 0
   outputBytes = 0
   #stateBytes = 0
@@ -113,11 +136,18 @@ export class ClientMemory {
    */
   onClose: (client: ClientGroup) => void = () => {}
 
-  constructor(limits: ClientMemoryLimits, clock: Clock, logger: Logger) {
+  constructor(
+    limits: ClientMemoryLimits,
+    clock: Clock,
+    logger: Logger,
+    sendQueues: Pick<SendQueues, 'bytesOf' | 'refresh'> = new SendQueues(),
+  ) {
     this.limits = limits
-    this.#clock = clock
     this.#logger = logger
-    this.rooms = new RoomQueue(this, clock)
+    this.rooms = new RoomQueue(this, clock, sendQueues)
+    this.gate = new ConnectionGate(limits.socketBytes ?? Number.POSITIVE_INFINITY, clock, logger)
+    this.executions = new Budget(limits.executionBytes ?? limits.totalBytes)
+    this.#checkLater = coalesced(clock, TURN.checkMs, () => this.#checkTurn())
   }
 
   /** The size limit for one response, in bytes. */
@@ -134,8 +164,8 @@ export class ClientMemory {
     return [...this.#holding].filter(({ outputBytes }) => outputBytes > 0)
   }
 
-  open(client: MemoryClient): ClientAccount {
-    const account = new ClientAccount(this, client)
+  open(client: MemoryClient, flow: InputFlow): ClientAccount {
+    const account = new ClientAccount(this, client, flow)
     this.#open.add(account)
     return account
   }
@@ -172,8 +202,7 @@ export class ClientMemory {
     if (account.bytes === 0) this.#holding.delete(account)
     else this.#holding.add(account)
     if (responseDelta !== 0) this.#responsesChanged(account, responseDelta)
-    if (account.inputBytes === 0) this.#resume(account)
-    if (inputDelta < 0) this.#resumeNext(-inputDelta)
+    if (inputDelta < 0 && this.#turn !== null) this.#inputReleased(account, this.#turn)
     // Recheck the requests that wait for response memory, even if memory use has grown. One
     // response at a time may exceed the clients' budget if it could not fit otherwise. After the
     // growth, a waiting response may qualify for that exception.
@@ -184,7 +213,7 @@ export class ClientMemory {
       this.evict(account, `this connection uses more than ${connectionBytes} bytes`)
     while (this.usedBytes - this.#grantedBytes > totalBytes)
       this.evict(this.#largest(), `all clients use more than ${totalBytes} bytes, and this connection uses most`)
-    if (inputDelta > 0 && this.inputBytes > totalBytes * PAUSE_SHARE) this.#pause(account)
+    if (inputDelta > 0 && this.#isCrowded) this.#pause(account)
   }
 
   /**
@@ -200,47 +229,63 @@ export class ClientMemory {
     account.grantedBytes = grantedBytes
   }
 
+  /** Whether the connections that do not have the turn hold too much input. */
+  get #isCrowded(): boolean {
+    const inputBytes = this.inputBytes - (this.#turn?.account.inputBytes ?? 0)
+    return inputBytes > (this.limits.totalBytes - this.#stateBytes) * PAUSE_SHARE
+  }
+
+  #hasSmallInput({ inputBytes }: ClientAccount): boolean {
+    return inputBytes <= this.limits.totalBytes * SMALL_INPUT_SHARE
+  }
+
   #pause(account: ClientAccount): void {
-    if (account.bytes === 0 || account.admitted || this.#paused.has(account) || account === this.#oldest()) return
+    if (this.#hasSmallInput(account) || account === this.#turn?.account || this.#paused.has(account)) return
     this.#paused.add(account)
-    account.client.holdInput?.(true)
-    if (this.#paused.size > 1) return
-    this.#resumedMs = this.#clock.now()
-    this.#watch()
-  }
-
-  /**
-   * While reading is paused on any connections, this timer resumes one of them if none was resumed
-   * for `MAX_WAIT_MS`. So a client that stalls in the middle of a request cannot keep the others
-   * paused forever.
-   */
-  #watch(): void {
-    this.#watching ??= this.#clock.after(this.#resumedMs + MAX_WAIT_MS - this.#clock.now(), () => {
-      this.#watching = null
-      if (this.#clock.now() - this.#resumedMs >= MAX_WAIT_MS) this.#resumeNext(Number.POSITIVE_INFINITY)
-      if (this.#paused.size > 0) this.#watch()
-    })
-  }
-
-  #resumeNext(releasedBytes: number): void {
-    for (const account of this.#paused) {
-      if (account.inputBytes > releasedBytes) return
-      this.#resume(account)
-      account.admitted = true
-      this.#resumedMs = this.#clock.now()
-      return
-    }
+    account.flow.holdInput(true)
+    if (this.#turn === null) this.#passTurn()
   }
 
   #resume(account: ClientAccount): void {
-    account.admitted = false
-    if (this.#paused.delete(account)) account.client.holdInput?.(false)
+    if (this.#paused.delete(account)) account.flow.holdInput(false)
   }
 
-  /** The connection whose input has waited longest. */
-  #oldest(): ClientAccount | undefined {
-    for (const account of this.#holding) if (account.inputBytes > 0) return account
-    return undefined
+  #inputReleased(account: ClientAccount, turn: Turn): void {
+    if (this.#hasSmallInput(account)) this.#resume(account)
+    if (account === turn.account && this.#isServed(turn)) this.#passTurn()
+    if (!this.#isCrowded) for (const paused of this.#paused) this.#resume(paused)
+  }
+
+  /**
+   * Whether the connection has completed a request in its turn. The input of a pipeline may never
+   * be empty, but it holds much less than the client has sent.
+   */
+  #isServed({ account, startBytes }: Turn): boolean {
+    return this.#hasSmallInput(account) || account.flow.socket.bytesRead - startBytes > 2 * account.inputBytes
+  }
+
+  #passTurn(): void {
+    const [account] = this.#paused
+    this.#turn = null
+    if (account === undefined) return
+    const { bytesRead } = account.flow.socket
+    this.#turn = { account, startBytes: bytesRead, progressBytes: bytesRead, checks: 0 }
+    this.#resume(account)
+    this.#checkLater()
+  }
+
+  /** Counts checks instead of time, so that a pause of this process does not end a turn. */
+  #checkTurn(): void {
+    const turn = this.#turn
+    if (turn === null) return
+    const { socket, isExecuting } = turn.account.flow
+    if (socket.bytesRead - turn.progressBytes >= TURN.progressBytes) {
+      turn.progressBytes = socket.bytesRead
+      turn.checks = 0
+    } else turn.checks++
+    if (this.#isServed(turn) || turn.checks >= (isExecuting ? TURN.executingChecks : TURN.stalledChecks))
+      this.#passTurn()
+    else this.#checkLater()
   }
 
   evict(account: ClientAccount, reason: string): void {
@@ -276,6 +321,7 @@ export class ClientMemory {
 /** The memory accounting of one connection. */
 export class ClientAccount {
   readonly client: MemoryClient
+  readonly flow: InputFlow
   readonly #memory: ClientMemory
   /** The memory of requests that are incomplete, waiting or being executed. */
   inputBytes = 0
@@ -298,17 +344,13 @@ export class ClientAccount {
   isClosed = false
   /** The memory of the connection's subscriptions and watched keys. */
   stateBytes = 0
-  /**
-   * True if reading from the connection was paused and then resumed. The connection is not paused
-   * again until its buffered input is used up, so that it can complete its request.
-   */
-  admitted = false
   #collectedRequests = 0
 
   /** Do not call this constructor directly: use `ClientMemory.open`. */
-  constructor(memory: ClientMemory, client: MemoryClient) {
+  constructor(memory: ClientMemory, client: MemoryClient, flow: InputFlow) {
     this.#memory = memory
     this.client = client
+    this.flow = flow
   }
 
   get bytes(): number {

@@ -6,6 +6,10 @@
  * budget of all clients, and no earlier request is waiting for memory. A response of unknown size
  * fits if any of the budget is left.
  *
+ * Slow downloads can hold the budget for minutes. So smaller responses may overtake the queue, on a
+ * reserve above the budget. Each takes at most half of what is left of that reserve, which leaves
+ * room for still smaller ones.
+ *
  * Some responses would not fit even if all clients read their output. So one response at a time may
  * exceed the budget: either such an oversized response, or one of unknown size. This exception is
  * called the overdraft, and ends when the client has read that response. Every request is thus
@@ -16,6 +20,7 @@ import { clientGone, type ResponseRoom, SMALL_RESULT_BYTES, UNKNOWN_BYTES } from
 import { type Clock, coalesced } from '../lib/clock.ts'
 import { TimeSlice } from '../lib/time-slice.ts'
 import { CacheError } from '../model/errors.ts'
+import type { Ports, SendQueues } from './send-queues.ts'
 
 /**
  * While requests wait for response memory, clients are checked regularly. A client is disconnected
@@ -32,10 +37,13 @@ const CHECK_MS = 1000
  * stalled.
  */
 const MIN_READ_BYTES = 16 * 1024
+/** The reserve for responses that overtake the queue, as a fraction of the budget. */
+const RESERVE_SHARE = 1 / 8
 
 /** The part of `ClientAccount` that the queue uses. */
 interface Account {
   readonly client: { measureOutput(): number }
+  readonly flow: { readonly socket: Ports }
   readonly outputBytes: number
   readonly responseBytes: number
   readonly isClosed: boolean
@@ -77,6 +85,8 @@ interface Overdraft {
 interface Stall {
   /** The total bytes that had been sent to the client when it was last seen to read its output. */
   readonly sentBytes: number
+  /** The most bytes that the kernel has held for the client since then. */
+  readonly queuedBytes: number
   readonly checks: number
 }
 
@@ -95,11 +105,15 @@ export class RoomQueue {
   #isDue = false
   #overdraft: Overdraft | null = null
   #stalls = new Map<Account, Stall>()
+  /** The bytes of the reserve that each connection has taken. */
+  readonly #overtakers = new Map<Account, number>()
+  readonly #sendQueues: Pick<SendQueues, 'bytesOf' | 'refresh'>
   readonly #timeSlice: TimeSlice
   readonly #serveSoon: () => void
   readonly #checkLater: () => void
 
-  constructor(memory: Memory, clock: Clock) {
+  constructor(memory: Memory, clock: Clock, sendQueues: Pick<SendQueues, 'bytesOf' | 'refresh'>) {
+    this.#sendQueues = sendQueues
     this.#memory = memory
     this.#timeSlice = new TimeSlice(clock)
     this.#serveSoon = coalesced(clock, 'soon', () => this.#serve())
@@ -183,6 +197,7 @@ export class RoomQueue {
   closed(account: Account): void {
     this.reservedBytes -= account.reservedBytes
     account.reservedBytes = 0
+    this.#overtakers.delete(account)
     if (this.#overdraft?.account === account) this.#overdraft = null
     this.wake()
   }
@@ -196,9 +211,25 @@ export class RoomQueue {
     if ((isSmall && !room.isBehind) || this.#overdraft?.room === room) return true
     const { freeBytes } = this
     if (!isBlocked && bytes < freeBytes) return true
+    if (bytes !== UNKNOWN_BYTES && !room.isBehind && this.#overtake(room.account, bytes)) return true
     if (!mayOverdraw || this.#overdraft !== null || room.isBehind) return false
     if (bytes !== UNKNOWN_BYTES && bytes < freeBytes + this.#memory.outputBytes) return false
     this.#overdraft = { account: room.account, room, unreadBytes: 0 }
+    return true
+  }
+
+  /** Takes `bytes` from the reserve, if possible. O(connections that use the reserve). */
+  #overtake(account: Account, bytes: number): boolean {
+    let leftBytes = this.#memory.limits.totalBytes * RESERVE_SHARE
+    for (const [other, takenBytes] of this.#overtakers) {
+      const heldBytes = Math.min(takenBytes, other.reservedBytes + other.responseBytes)
+      if (heldBytes === 0) this.#overtakers.delete(other)
+      else this.#overtakers.set(other, heldBytes)
+      leftBytes -= heldBytes
+    }
+    const totalBytes = (this.#overtakers.get(account) ?? 0) + bytes
+    if (2 * totalBytes > leftBytes) return false
+    this.#overtakers.set(account, totalBytes)
     return true
   }
 
@@ -244,6 +275,7 @@ export class RoomQueue {
     this.#stalls = new Map()
     if (this.#waiting.size === 0) return
     this.#checkLater()
+    void this.#sendQueues.refresh()
     const waiting = new Set([...this.#waiting].map(({ room }) => room.account))
     for (const account of this.#memory.withOutput()) {
       const sentBytes = account.client.measureOutput()
@@ -252,9 +284,18 @@ export class RoomQueue {
       // A subscriber with a large backlog of pushed messages counts as stalled even if it reads.
       // Pushed messages have no backpressure, so its backlog could grow without end.
       const lags = account.outputBytes - account.responseBytes > SMALL_RESULT_BYTES
-      if (stall === undefined || (sentBytes - stall.sentBytes >= MIN_READ_BYTES && !lags))
-        this.#stalls.set(account, { sentBytes, checks: 1 })
-      else if (stall.checks + 1 < MAX_STALLED_CHECKS) this.#stalls.set(account, { ...stall, checks: stall.checks + 1 })
+      const queuedBytes = this.#sendQueues.bytesOf(account.flow.socket)
+      if (
+        stall === undefined ||
+        (!lags && Math.max(sentBytes - stall.sentBytes, stall.queuedBytes - queuedBytes) >= MIN_READ_BYTES)
+      )
+        this.#stalls.set(account, { sentBytes, queuedBytes, checks: 1 })
+      else if (stall.checks + 1 < MAX_STALLED_CHECKS)
+        this.#stalls.set(account, {
+          ...stall,
+          queuedBytes: Math.max(stall.queuedBytes, queuedBytes),
+          checks: stall.checks + 1,
+        })
       else this.#memory.evict(account, 'this connection does not read its output while others wait for memory')
     }
   }

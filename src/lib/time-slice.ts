@@ -42,8 +42,8 @@ export class TimeSlice {
    * Whether the slice is used up. Reads the clock every time, so call this after steps that may be
    * long.
    */
-  overNow(): boolean {
-    return this.#clock.now() >= this.#untilMs
+  overNow(nowMs: number = this.#clock.now()): boolean {
+    return nowMs >= this.#untilMs
   }
 }
 

@@ -215,7 +215,7 @@ export const ERRORS = {
     'ERR',
     GRPC_RESOURCE_EXHAUSTED,
     'no',
-    'The protocol server already has `maxClients` connections. It closes this one.',
+    'The protocol server already has `maxClients` connections, or no memory for more. It closes this one.',
   ),
   TOO_MUCH_INPUT: row(
     503,

@@ -3,6 +3,7 @@
  * together. Each of them uses the cache, and HTTP also the Redis commands of the RESP server.
  */
 
+import { getHeapStatistics } from 'node:v8'
 import type { AccessControl } from '../access/index.ts'
 import type { Cache } from '../cache/index.ts'
 import type { Options } from '../config/index.ts'
@@ -56,6 +57,16 @@ const HTTP_IDLE_MS = 100_000
  */
 const MAX_CLIENT_ID_BASE = 2 ** 46
 
+/**
+ * Connections and running transactions consist of many small objects, and V8 ends the process if
+ * its heap is full. So their limits are shares of the heap that the member does not need itself.
+ * The shares exceed 1 together, because about half of a connection's memory is outside the heap.
+ */
+const OWN_HEAP_BYTES = 48 * 1024 * 1024
+const MIN_SPARE_HEAP_BYTES = 16 * 1024 * 1024
+const SOCKET_SHARE = 4 / 5
+const EXECUTION_SHARE = 1 / 2
+
 export class ProtocolServers {
   /** Number of requests by duration, for the buckets of `LATENCY_BOUNDS`. */
   readonly durations: () => number[]
@@ -93,8 +104,14 @@ export class ProtocolServers {
       () => this.#outputBytes(),
       () => requests.refusals.totals,
     )
+    const spareBytes = Math.max(MIN_SPARE_HEAP_BYTES, getHeapStatistics().heap_size_limit - OWN_HEAP_BYTES)
     const clientMemory = new ClientMemory(
-      { connectionBytes: outputBufferLimitBytes, totalBytes: maxInputBytes },
+      {
+        connectionBytes: outputBufferLimitBytes,
+        totalBytes: maxInputBytes,
+        socketBytes: spareBytes * SOCKET_SHARE,
+        executionBytes: Math.min(2 * maxInputBytes, spareBytes * EXECUTION_SHARE),
+      },
       clock,
       logger,
     )

@@ -10,13 +10,16 @@ import { GrpcServer } from '../../src/protocols/grpc/index.ts'
 import { TextServer } from '../../src/protocols/text/index.ts'
 import { httpServer } from '../protocols/http/harness.ts'
 import { accessWith } from '../support/access.ts'
-import { clientMemory } from '../support/client-memory.ts'
+import { clientMemory, NO_FLOW } from '../support/client-memory.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'
 import { until } from '../support/until.ts'
 
 const test = suite('client memory')
+
+/** The clock of the tests in which clients stall. */
+const stepped = new FakeClock()
 
 /** Closed after each test. */
 const open: { close(graceMs: number): Promise<void> }[] = []
@@ -28,13 +31,20 @@ test.after.each(async () => {
 class FakeClient implements MemoryClient {
   readonly description: string
   readonly account: ClientAccount
+  readonly socket = { bytesRead: 0, remotePort: 0 }
+  isExecuting = false
   held = false
   readonly #log: string[]
 
   constructor(description: string, memory: ClientMemory, log: string[]) {
     this.description = description
-    this.account = memory.open(this)
+    this.account = memory.open(this, this)
     this.#log = log
+  }
+
+  send(bytes: number): void {
+    this.socket.bytesRead += bytes
+    this.account.update(this.account.inputBytes + bytes, 0)
   }
 
   evict(): void {
@@ -93,49 +103,53 @@ test('a connection over its own limit is closed, even if the total is below its 
   ])
 })
 
-test('above a quarter of the total limit, connections are paused in turn, but never the one with the oldest input, and for a limited time', () => {
+const MIB = 1024 * 1024
+
+/** Clients with more than a quarter of the budget. `b` has the turn, and `c` and `d` are paused. */
+function crowd() {
   const clock = new FakeClock()
-  const memory = clientMemory({ totalBytes: 2000 }, clock)
+  const memory = clientMemory({ totalBytes: 40 * MIB }, clock)
   const clients = ['a', 'b', 'c', 'd', 'e'].map((name) => new FakeClient(name, memory, []))
-  const [a, b, c, d, e] = clients.map(({ account }) => account) as [
-    ClientAccount,
-    ClientAccount,
-    ClientAccount,
-    ClientAccount,
-    ClientAccount,
-  ]
-  const held = (): string => clients.map((client) => (client.held ? client.description : '')).join('')
-  a.update(200, 0)
-  b.update(200, 0)
-  c.update(100, 0)
+  const [a, b, c, d, e] = clients as [FakeClient, FakeClient, FakeClient, FakeClient, FakeClient]
+  a.send(10 * MIB)
+  for (const client of [b, c, d]) client.send(MIB)
+  const held = (ms = 0): string => {
+    clock.advance(ms)
+    return clients.map((client) => (client.held ? client.description : '')).join('')
+  }
+  return { a, b, c, e, held, clock }
+}
+
+test('above a quarter of the budget, large requests take turns, and small ones do not wait', () => {
+  const { a, b, e, held, clock } = crowd()
+  e.send(1000)
+  for (let i = 0; i < 50; i++) {
+    b.send(100_000)
+    assert.is(held(300), 'cd')
+  }
+  b.account.update(0, 0)
+  assert.is(held(), 'd')
+  a.account.update(0, 0)
   assert.is(held(), '')
-  a.update(300, 0)
-  c.update(110, 0)
-  b.update(210, 0)
-  d.update(50, 0)
-  assert.is(held(), 'bcd', 'all but the oldest')
-  // This is less than `c`, the first paused connection, holds.
-  a.update(200, 0)
-  assert.is(held(), 'bcd')
-  a.update(0, 0)
-  assert.is(held(), 'bd', 'c resumes when a has been executed')
-  c.update(400, 0)
-  assert.is(held(), 'bd', 'c is not paused again')
-  clock.advance(99)
-  assert.is(held(), 'bd')
-  clock.advance(1)
-  assert.is(held(), 'd', 'b resumes although c has stalled')
-  e.update(30, 0)
-  b.update(0, 0)
-  assert.is(held(), 'e')
-  e.update(0, 0)
-  assert.is(held(), '', 'a connection without input is not paused')
-  d.update(51, 0)
-  clock.advance(1000)
+  held(1000)
   assert.is(clock.pending, 0)
 })
 
-const MIB = 1024 * 1024
+test('a client that stalls loses its turn, but much later if it waits for the member', () => {
+  const { b, c, held } = crowd()
+  c.isExecuting = true
+  assert.is(held(400), 'd')
+  b.send(1000)
+  assert.is(held(9000), 'bd')
+  assert.is(held(1000), 'b')
+})
+
+test('an endless pipeline does not keep the turn', () => {
+  const { b, held } = crowd()
+  b.socket.bytesRead += 3 * MIB
+  assert.is(held(100), 'd')
+})
+
 /** The memory of eight clients with half a request each, in addition to the small ones. */
 const LIMIT = 8 * MIB
 const HALF = Buffer.alloc(MIB - 64 * 1024, 'x')
@@ -175,6 +189,7 @@ async function flood(
     let most = 0
     for (const { socket } of clients) for (const piece of half) socket.write(piece)
     await until(() => {
+      stepped.advance(200)
       most = Math.max(most, memory.inputBytes)
       return (
         memory.evictedTotal >= CLIENTS - LIMIT / HALF.length - 1 &&
@@ -195,7 +210,7 @@ async function flood(
 }
 
 test('RESP: clients with half a value receive an error and are closed', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT })
+  const memory = clientMemory({ totalBytes: LIMIT }, stepped)
   const server = respClient({ cache: localCache().cache, clientMemory: memory })
   open.push(server)
   const port = await server.listen('127.0.0.1', 0)
@@ -210,7 +225,7 @@ test('RESP: clients with half a value receive an error and are closed', async ()
 })
 
 test('RESP: commands queued by MULTI count, and are released after the transaction', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT })
+  const memory = clientMemory({ totalBytes: LIMIT }, stepped)
   const server = respClient({ cache: localCache().cache, clientMemory: memory })
   open.push(server)
   const port = await server.listen('127.0.0.1', 0)
@@ -231,7 +246,7 @@ test('RESP: commands queued by MULTI count, and are released after the transacti
 
 for (const command of ['SUBSCRIBE', 'PSUBSCRIBE', 'WATCH']) {
   test(`RESP: the names of ${command} count for as long as they are held`, async () => {
-    const memory = clientMemory({ totalBytes: LIMIT })
+    const memory = clientMemory({ totalBytes: LIMIT }, stepped)
     const server = respClient({ cache: localCache().cache, clientMemory: memory })
     open.push(server)
     const port = await server.listen('127.0.0.1', 0)
@@ -251,7 +266,7 @@ for (const command of ['SUBSCRIBE', 'PSUBSCRIBE', 'WATCH']) {
 }
 
 test('RESP: a WATCH counts while it waits for other members, and ends with its connection', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT })
+  const memory = clientMemory({ totalBytes: LIMIT }, stepped)
   const { cache } = localCache()
   const waiting: (() => void)[] = []
   const execute = cache.execute.bind(cache)
@@ -271,7 +286,7 @@ test('RESP: a WATCH counts while it waits for other members, and ends with its c
 })
 
 test('RESP: an evicted connection frees its subscriptions before the next connection is read', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT })
+  const memory = clientMemory({ totalBytes: LIMIT }, stepped)
   const server = respClient({ cache: localCache().cache, clientMemory: memory })
   open.push(server)
   const { socket } = new Client(await server.listen('127.0.0.1', 0))
@@ -280,14 +295,14 @@ test('RESP: an evicted connection frees its subscriptions before the next connec
   socket.write(`HELLO 3\r\nSUBSCRIBE ${names.join(' ')}\r\nBLPOP list 0\r\n`)
   await until(() => server.stats().commandsTotal['blpop'] === 1, 'the commands')
   for (let i = 0; memory.evictedTotal === 0; i++)
-    memory.open({ description: `${i}`, evict() {}, measureOutput: () => 0 }).update(0, 100_000)
+    memory.open({ description: `${i}`, evict() {}, measureOutput: () => 0 }, NO_FLOW).update(0, 100_000)
   await new Promise((resolve) => process.nextTick(resolve))
   assert.is(server.stats().subscribers, 0)
   socket.destroy()
 })
 
 test('HTTP: incomplete bodies are answered with 503, and nothing is written', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT })
+  const memory = clientMemory({ totalBytes: LIMIT }, stepped)
   const { cache } = localCache()
   const server = httpServer({ cache, clientMemory: memory, maxBodyBytes: 2 * MIB })
   open.push(server)
@@ -320,7 +335,7 @@ test('HTTP: a client that received this error may reuse the connection after its
 })
 
 test('text: clients with incomplete lines receive an error and are closed', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT })
+  const memory = clientMemory({ totalBytes: LIMIT }, stepped)
   const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 100 }
   const server = new TextServer({
     access: accessWith(),
@@ -342,7 +357,7 @@ test('text: clients with incomplete lines receive an error and are closed', asyn
 })
 
 test('gRPC: connections with incomplete messages are closed', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT })
+  const memory = clientMemory({ totalBytes: LIMIT }, stepped)
   const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 100, ready: () => true }
   const server = new GrpcServer({
     access: accessWith(),
@@ -366,14 +381,96 @@ test('gRPC: connections with incomplete messages are closed', async () => {
     stream.write(Buffer.from([0, 0, 0x10, 0, 0]))
     stream.write(HALF)
   }
-  await until(
-    () => sessions.filter(({ destroyed }) => destroyed).length >= CLIENTS - LIMIT / HALF.length - 1,
-    'those over it are closed',
-  )
+  await until(() => {
+    stepped.advance(200)
+    return sessions.filter(({ destroyed }) => destroyed).length >= CLIENTS - LIMIT / HALF.length - 1
+  }, 'those over it are closed')
   await until(() => memory.inputBytes <= LIMIT, 'the budget holds')
   assert.ok(sessions.some(({ destroyed }) => !destroyed))
   for (const session of sessions) session.destroy()
   await until(() => memory.inputBytes === 0, 'all is given back')
+})
+
+/** The options of a server whose budget holds few large requests. No turn ends by time. */
+function smallServer() {
+  const memory = clientMemory({ totalBytes: LIMIT }, new FakeClock())
+  const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 100, idleTimeoutMs: 0 }
+  return { ...options, access: accessWith(), cache: localCache().cache, clientMemory: memory }
+}
+
+const WRITERS = 20
+const BULK = `*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${HALF.length}\r\n`
+const PUT = `PUT /v1/k HTTP/1.1\r\nHost: x\r\nContent-Length: ${HALF.length + 1}\r\n\r\n`
+type Options = ReturnType<typeof smallServer>
+
+for (const [name, serverOf, head, tail, answer] of [
+  ['RESP', respClient, BULK, '\r\n', '+OK'],
+  ['MULTI', respClient, `MULTI\r\n${BULK}`, '\r\nEXEC\r\n', '*1\r\n+OK'],
+  [
+    'HTTP',
+    (options: Options) => httpServer({ ...options, idleTimeoutMs: 60_000, maxBodyBytes: MIB }),
+    PUT,
+    'x',
+    '200 OK',
+  ],
+  ['text', (options: Options) => new TextServer(options), 'SET k ', '\n', 'OK'],
+] as const) {
+  test(`${name}: half-read writes that exceed the budget together are all completed`, async () => {
+    const options = smallServer()
+    const server = serverOf(options)
+    open.push(server)
+    const port = await server.listen('127.0.0.1', 0)
+    const clients = Array.from({ length: WRITERS }, () => new Client(port))
+    for (const { socket } of clients) for (const piece of [head, HALF]) socket.write(piece)
+    await until(
+      () => server.stats().connections === WRITERS && options.clientMemory.inputBytes > LIMIT / 4,
+      'the crowd',
+    )
+    for (const { socket } of clients) socket.write(tail)
+    await until(() => clients.every(({ received }) => received.includes(answer)), 'all responses')
+    for (const { socket } of clients) socket.destroy()
+  })
+}
+
+test('gRPC: half-read writes that exceed the budget together are all completed', async () => {
+  const options = smallServer()
+  const server = new GrpcServer({ ...options, ready: () => true })
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
+  // A request with the key `k`, up to the length of its value.
+  const head = Buffer.from([0, 0, 0x0f, 0, 7, 0x0a, 1, 0x6b, 0x12, 0x80, 0x80, 0x3c])
+  const statuses: unknown[] = []
+  for (let i = 0; i < WRITERS; i++) {
+    const session = connectHttp2(`http://127.0.0.1:${port}`).on('error', () => {})
+    const headers = { ':method': 'POST', ':path': '/jackdaw.cache.v1.Cache/Set', 'content-type': 'application/grpc' }
+    const stream = session.request(headers).on('error', () => {})
+    stream.on('trailers', (trailers) => statuses.push(trailers['grpc-status'])).on('close', () => session.destroy())
+    stream.resume().end(Buffer.concat([head, HALF]))
+  }
+  await until(() => statuses.length + options.clientMemory.evictedTotal >= WRITERS, 'all responses')
+  assert.equal(statuses, new Array(WRITERS).fill('0'))
+})
+
+test('RESP: a queued command costs about its bytes, and a large EXEC waits for memory or is refused', async () => {
+  const memory = clientMemory({ executionBytes: 2 * MIB })
+  const server = respClient({ cache: localCache().cache, clientMemory: memory })
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
+  const [large, small] = [new Client(port), new Client(port)]
+  const other = { bytes: 2 * MIB, granted: () => {} }
+  memory.executions.reserve(other)
+  const transaction = (count: number): string => `MULTI\r\n${'INCR n\r\n'.repeat(count)}EXEC\r\n`
+  large.socket.write(transaction(1000))
+  await until(() => large.received.split('QUEUED').length > 1000, 'the queue')
+  assert.ok(memory.inputBytes < 50_000)
+  small.socket.write(transaction(1))
+  await until(() => small.received.endsWith('*1\r\n:1\r\n'), 'the small transaction')
+  memory.executions.release(other)
+  await until(() => large.received.endsWith(':1001\r\n'), 'the large transaction')
+  small.socket.write(transaction(4000) + transaction(1000))
+  await until(() => small.received.endsWith(':2001\r\n'), 'the memory of the large transaction')
+  assert.match(small.received, /too many commands.*EXECABORT/s)
+  for (const { socket } of [large, small]) socket.destroy()
 })
 
 test.run()

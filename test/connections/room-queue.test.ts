@@ -2,9 +2,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { UNKNOWN_BYTES } from '../../src/cache/response-room.ts'
-import type { ClientAccount, MemoryClient } from '../../src/connections/client-memory.ts'
+import { type ClientAccount, ClientMemory, type MemoryClient } from '../../src/connections/client-memory.ts'
 import type { Room } from '../../src/connections/room-queue.ts'
-import { clientMemory } from '../support/client-memory.ts'
+import { SILENT } from '../../src/lib/logger.ts'
+import { NO_FLOW } from '../support/client-memory.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 
 const test = suite('room queue')
@@ -21,7 +22,8 @@ interface Client extends MemoryClient {
 /** Clients with a budget of 10 MiB. `events` returns what has happened since its last call. */
 function scene() {
   const clock = new FakeClock()
-  const memory = clientMemory({ connectionBytes: 10 * MIB, totalBytes: 10 * MIB }, clock)
+  const kernel = { bytes: 0, bytesOf: (): number => kernel.bytes, refresh: async () => {} }
+  const memory = new ClientMemory({ connectionBytes: 10 * MIB, totalBytes: 10 * MIB }, clock, SILENT, kernel)
   const log: string[] = []
   const client = (description: string): Client => {
     let sentBytes = 0
@@ -44,14 +46,14 @@ function scene() {
         setOutput(account.outputBytes - bytes)
       },
     }
-    const account: ClientAccount = memory.open(parts)
+    const account: ClientAccount = memory.open(parts, NO_FLOW)
     return { ...parts, account }
   }
   const events = (ms = 1): string => {
     clock.advance(ms)
     return log.splice(0).join(', ')
   }
-  return { a: client('a'), b: client('b'), c: client('c'), d: client('d'), events, memory }
+  return { a: client('a'), b: client('b'), c: client('c'), d: client('d'), events, memory, kernel }
 }
 
 test('large responses wait in order until they fit, and small ones do not wait', () => {
@@ -156,6 +158,28 @@ test('an unread response that turned out larger than the budget does not slow do
   assert.ok(b.account.hasRoom)
   b.ask(6 * MIB)
   assert.is(events(), 'a, b')
+})
+
+test('smaller responses overtake waiting downloads, each with at most half of the reserve that is left', () => {
+  const { a, b, c, d, events } = scene()
+  a.ask(10 * MIB - 1)
+  b.ask(6 * MIB)
+  c.ask(MIB / 2)
+  d.ask(MIB / 2)
+  assert.is(events(), 'a, c')
+  b.ask(100_000)
+  assert.is(events(), 'b')
+  c.read()
+  assert.is(events(), 'd')
+})
+
+test('a client stays while it reads what the kernel holds for it', () => {
+  const { a, b, events, kernel } = scene()
+  a.ask(6 * MIB)
+  b.ask(6 * MIB)
+  assert.is(events(), 'a')
+  for (kernel.bytes = MIB; kernel.bytes > MIB / 2; kernel.bytes -= 20_000) assert.is(events(1000), '')
+  assert.is(events(6000), 'a closed, b')
 })
 
 test.run()

@@ -12,7 +12,7 @@ import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import { GrpcServer } from '../../src/protocols/grpc/index.ts'
 import { TextServer } from '../../src/protocols/text/index.ts'
 import { accessWith } from '../support/access.ts'
-import { clientMemory } from '../support/client-memory.ts'
+import { clientMemory, NO_FLOW } from '../support/client-memory.ts'
 import { localCache } from '../support/local-cache.ts'
 import { setOf } from '../support/operations.ts'
 import { encodeCommand } from '../support/raw-resp.ts'
@@ -111,7 +111,7 @@ function counted(stream: NodeJS.ReadableStream): { bytes: number; resume(): void
 test('bodies with more pairs than the budget holds wait for the overdraft, and all are set', async () => {
   const memory = patientMemory(4 * MIB)
   const server = httpServer({ cache: localCache().cache, clientMemory: memory, maxBodyBytes: MIB })
-  const overdraft = memory.open({ description: '', evict: () => {}, measureOutput: () => 0 }).newRoom()
+  const overdraft = memory.open({ description: '', evict: () => {}, measureOutput: () => 0 }, NO_FLOW).newRoom()
   assert.ok(overdraft.take(5 * MIB))
   const url = `http://127.0.0.1:${await server.listen('127.0.0.1', 0)}/set`
   const body = JSON.stringify(Object.fromEntries(Array.from({ length: 20_000 }, (_, i) => [`k${i}`, i])))
@@ -131,7 +131,7 @@ test('a list of a few small pairs is served while large responses wait for memor
   const { cache } = localCache()
   await new Promise((resolve) => cache.execute(setOf('k', 'v'), (error, _) => resolve(error)))
   const server = httpServer({ cache, clientMemory: memory })
-  const account = memory.open({ description: '', evict: () => {}, measureOutput: () => 0 })
+  const account = memory.open({ description: '', evict: () => {}, measureOutput: () => 0 }, NO_FLOW)
   assert.ok(account.newRoom().take(5 * MIB) && account.newRoom().take(4 * MIB - 1))
   try {
     const socket = connect(await server.listen('127.0.0.1', 0), '127.0.0.1')

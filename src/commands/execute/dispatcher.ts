@@ -14,6 +14,7 @@ import type { User } from '../../access/index.ts'
 import type { Cache } from '../../cache/cache.ts'
 import { AckMode, copyOutcome, Op, type Outcome } from '../../cache/operation.ts'
 import { SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
+import type { Budget, Reservation } from '../../lib/budget.ts'
 import type { CacheError } from '../../model/errors.ts'
 import { isSharded } from '../../model/slot.ts'
 import { storedKey } from '../../model/stored-key.ts'
@@ -53,12 +54,10 @@ export interface DispatcherContext extends PipelineContext {
    * because it is filled and emptied synchronously.
    */
   readonly keyBatch: KeyBatch
-  /**
-   * The memory limit for the queued commands of one transaction, in bytes. Each command is charged
-   * the size of its arguments, plus a fixed overhead. A command with several operations, such as
-   * MSET, is also charged an overhead for each argument.
-   */
+  /** The memory limit for the queued commands of one transaction, in bytes. */
   readonly maxTransactionBytes: number
+  /** The memory for executing the large transactions of all clients. */
+  readonly executions: Budget
   /**
    * The limit for the total bytes of keys and values of a command such as MGET. It equals the
    * output limit of a connection.
@@ -81,6 +80,8 @@ export interface DispatcherContext extends PipelineContext {
  * many bytes. The connection then gets a chance to check whether it must yield to the event loop.
  */
 const LONG_BYTES = 4096
+/** A transaction whose execution takes at most this much memory never waits for others. */
+const SMALL_EXECUTION_BYTES = 32 * 1024
 
 const NO_OUTCOMES: readonly SavedOutcome[] = []
 
@@ -132,6 +133,8 @@ export class Dispatcher {
   #unblockedMs = Number.NEGATIVE_INFINITY
   /** The commands that were queued since MULTI. `null` outside a transaction. */
   #queue: MultiQueue | null = null
+  /** The memory for which an EXEC is waiting, or with which it runs. */
+  #execution: Reservation | null = null
   #lastWasCheap = false
   #closed = false
 
@@ -193,7 +196,7 @@ export class Dispatcher {
   }
 
   get queued(): number {
-    return this.#queue?.commands.length ?? 0
+    return this.#queue?.length ?? 0
   }
 
   /**
@@ -217,6 +220,7 @@ export class Dispatcher {
     this.#closed = true
     this.unblock('closed')
     this.#queue = null
+    this.#releaseExecution()
     this.#pipeline.close()
   }
 
@@ -357,7 +361,25 @@ export class Dispatcher {
   }
 
   multi(): void {
-    this.#queue = new MultiQueue(this.#session.user, this.#context.maxTransactionBytes)
+    const { maxTransactionBytes, executions } = this.#context
+    this.#queue = new MultiQueue(this.#session.user, maxTransactionBytes, executions.limitBytes)
+  }
+
+  /** Reserves the memory for EXEC. Returns false if EXEC has to wait for other transactions. */
+  #reserveExecution(): boolean {
+    const bytes = this.#queue?.executionBytes ?? 0
+    if (bytes <= SMALL_EXECUTION_BYTES) return true
+    const { executions } = this.#context
+    if (this.#execution === null) {
+      this.#execution = { bytes, granted: () => this.#session.clock.soon(() => this.#output.proceed()) }
+      executions.reserve(this.#execution)
+    }
+    return !executions.isWaiting(this.#execution)
+  }
+
+  #releaseExecution(): void {
+    if (this.#execution !== null) this.#context.executions.release(this.#execution)
+    this.#execution = null
   }
 
   discard(): void {
@@ -374,7 +396,7 @@ export class Dispatcher {
     queue.checkExec(user)
     for (const { command, args } of queue.commands) rememberKeys(this.#session, command, args)
     const later = this.#later(this.#repliesOff(), new Arguments())
-    this.#deferredBytes = queue.bytes
+    this.#deferredBytes = queue.bytes + (this.#execution === null ? queue.executionBytes : 0)
     // The session does not record which slots a transaction writes to, so the next WAIT must wait
     // for the replicas of all slots.
     if (queue.writes) {
@@ -419,6 +441,7 @@ export class Dispatcher {
     )
       return false
     if (server.handover.isHolding && found !== undefined && this.#needsSubscribers(found)) return false
+    if (found?.name === 'exec' && !this.#reserveExecution()) return false
     session.commands++
     const silent = this.#repliesOff()
     let admitted = false
@@ -467,6 +490,7 @@ export class Dispatcher {
    * change of the client's state, such as a login, MULTI or a subscription.
    */
   refresh(): void {
+    if (this.#queue === null && this.#deferred === null) this.#releaseExecution()
     const session = this.#session
     const { user } = session
     if (user !== this.#user) {
@@ -489,7 +513,7 @@ export class Dispatcher {
   }
 
   #needsSubscribers(command: ResolvedCommand): boolean {
-    if (command.name === 'exec') return this.#queue?.commands.some((queued) => queued.command.publishes) ?? false
+    if (command.name === 'exec') return this.#queue?.some((queued) => queued.command.publishes) ?? false
     return this.#queue === null && (command.publishes || command.name === 'pubsub')
   }
 

@@ -5,14 +5,15 @@
  * If a client sends many large requests at once, it gets backpressure instead of errors. Each
  * connection has a memory budget for large requests, in which such a request reserves its announced
  * length until it is answered. While the request waits for that reservation, its stream is paused,
- * and HTTP/2 flow control stops the client. Small requests do not wait for the budget.
+ * and HTTP/2 flow control stops the client. Small requests do not wait for the budget. The stream
+ * is also paused while its connection waits for its turn in `ClientMemory`.
  */
 import assert from 'node:assert/strict'
 import type { ServerHttp2Stream } from 'node:http2'
 import { type ServerInterceptingCallInterface, status } from '@grpc/grpc-js'
 import type { Room } from '../../connections/room-queue.ts'
+import type { Reservation } from '../../lib/budget.ts'
 import { garbage } from '../../lib/garbage.ts'
-import type { Reservation } from './budget.ts'
 import type { Connection } from './connection.ts'
 
 /**
@@ -55,6 +56,8 @@ export class CallMemory {
    * included in `#inputBytes`.
    */
   #readBytes = 0
+  /** The bytes that grpc-js has read since the start of the call, without any overhead. */
+  #messageBytes = 0
   #outputBytes = 0
   #reservation: Reservation | null = null
   /**
@@ -91,7 +94,21 @@ export class CallMemory {
    */
   startRead(): void {
     this.#reading = true
-    if (!this.#paused) this.#call.startRead()
+    if (this.#paused) return
+    this.#call.startRead()
+    this.updateReading()
+  }
+
+  /** False while a large request is incomplete. */
+  get hasArrived(): boolean {
+    return this.#reservation === null || this.#messageBytes >= PREFIX_BYTES + this.#reservation.bytes
+  }
+
+  /** Pauses or resumes an incomplete large request, as its connection demands. */
+  updateReading(): void {
+    if (this.hasArrived) return
+    if (this.#connection?.isHeld) this.#stream.pause()
+    else if (this.#reading) this.#stream.resume()
   }
 
   /**
@@ -156,6 +173,7 @@ export class CallMemory {
       return push.call(stream, frame)
     }
     stream.on('data', (frame: Buffer) => {
+      this.#messageBytes += frame.length
       this.#readBytes += frame.length + FRAME_BYTES
     })
   }
@@ -190,7 +208,8 @@ export class CallMemory {
     this.#stream.pause()
     this.#reserve(bytes, () => {
       this.#paused = false
-      if (this.#reading) this.#call.startRead()
+      this.#connection?.uploads.add(this)
+      if (this.#reading) this.startRead()
     })
   }
 
@@ -203,7 +222,9 @@ export class CallMemory {
   #release(): void {
     const reservation = this.#reservation
     this.#reservation = null
-    if (reservation !== null) this.#connection?.budget.release(reservation)
+    if (reservation === null) return
+    this.#connection?.uploads.delete(this)
+    this.#connection?.budget.release(reservation)
   }
 
   /**

@@ -10,13 +10,13 @@
  */
 import type { Socket } from 'node:net'
 import { ClientLogin, type ClientLoginParts } from '../../connections/client-login.ts'
-import type { ClientAccount, ClientMemory, MemoryClient } from '../../connections/client-memory.ts'
+import type { ClientAccount, ClientMemory, InputFlow, MemoryClient } from '../../connections/client-memory.ts'
 import type { Room } from '../../connections/room-queue.ts'
 import { sentBytes } from '../../connections/shared-read-buffer.ts'
+import { Budget } from '../../lib/budget.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { FaultBarrier } from '../../requests/fault-barrier.ts'
-import { Budget } from './budget.ts'
 
 type ConnectionParts = ClientLoginParts & { readonly logger: Logger }
 
@@ -32,11 +32,20 @@ const BACKPRESSURE_BYTES = 256 * 1024
  */
 const BUDGET_SHARE = 1 / 4
 
-export class Connection implements MemoryClient {
+interface Upload {
+  readonly hasArrived: boolean
+  updateReading(): void
+}
+
+export class Connection implements MemoryClient, InputFlow {
   readonly login: ClientLogin
   /** Limits the total size of the large requests that this connection receives at the same time. */
   readonly budget: Budget
-  readonly #socket: Socket
+  readonly socket: Socket
+  /** The calls with a large request that `budget` has admitted. */
+  readonly uploads = new Set<Upload>()
+  /** True while `ClientMemory` has paused the uploads. Small requests are still read. */
+  isHeld = false
   readonly #clock: Clock
   readonly #account: ClientAccount
   #inputBytes = 0
@@ -55,9 +64,9 @@ export class Connection implements MemoryClient {
     })
     this.login = new ClientLogin(loginParts, 'grpc', socket, barrier)
     this.budget = new Budget(clientMemory.limits.connectionBytes * BUDGET_SHARE)
-    this.#socket = socket
+    this.socket = socket
     this.#clock = barrier.clock(loginParts.clock)
-    this.#account = clientMemory.open(this)
+    this.#account = clientMemory.open(this, this)
     socket.once('close', () => {
       this.#waiting.length = 0
       this.#account.close()
@@ -65,11 +74,20 @@ export class Connection implements MemoryClient {
   }
 
   get description(): string {
-    return `grpc ${nameOf(this.#socket)}`
+    return `grpc ${nameOf(this.socket)}`
   }
 
   get isClosed(): boolean {
-    return this.#socket.destroyed
+    return this.socket.destroyed
+  }
+
+  get isExecuting(): boolean {
+    return this.uploads.values().some(({ hasArrived }) => hasArrived)
+  }
+
+  holdInput(isHeld: boolean): void {
+    this.isHeld = isHeld
+    for (const upload of this.uploads) upload.updateReading()
   }
 
   newRoom(): Room {
@@ -77,11 +95,11 @@ export class Connection implements MemoryClient {
   }
 
   measureOutput(): number {
-    return sentBytes(this.#socket)
+    return sentBytes(this.socket)
   }
 
   evict(): void {
-    this.#socket.destroy()
+    this.socket.destroy()
   }
 
   /** Calls `run` once the client has read enough of its responses. */
@@ -109,7 +127,7 @@ export class Connection implements MemoryClient {
     this.#inputBytes += inputDelta
     this.outputBytes += outputDelta
     if (!isStream) this.#unaryBytes += outputDelta
-    if (!this.#socket.destroyed) this.#account.update(this.#inputBytes, this.outputBytes, 0, this.outputBytes)
+    if (!this.socket.destroyed) this.#account.update(this.#inputBytes, this.outputBytes, 0, this.outputBytes)
     this.#schedule()
   }
 
@@ -123,7 +141,7 @@ export class Connection implements MemoryClient {
     this.#scheduled = true
     this.#clock.soon(() => {
       this.#scheduled = false
-      if (this.#socket.destroyed) return
+      if (this.socket.destroyed) return
       if (this.#unaryBytes < BACKPRESSURE_BYTES) this.#waiting.shift()?.()
       this.#schedule()
     })

@@ -143,6 +143,7 @@ export class GrpcServer {
       this.#injector?.injectConnection(socket)
     }
     this.#listener = new Listener({
+      gate: options.clientMemory.gate,
       clock,
       logger,
       maxClients,

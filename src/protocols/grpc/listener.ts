@@ -6,6 +6,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { type ClientTls, protectedBy } from '../../connections/client-tls.ts'
+import type { ConnectionGate } from '../../connections/connection-gate.ts'
 import { RefusedConnections } from '../../connections/refused-connections.ts'
 import { STOP_LINGER_MS } from '../../connections/request-timeout.ts'
 import type { Clock } from '../../lib/clock.ts'
@@ -15,6 +16,7 @@ export interface ListenerOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly maxClients: number
+  readonly gate: ConnectionGate
   /** A connection is closed if the client has not sent the HTTP/2 preface within this time. */
   readonly prefaceTimeoutMs: number
   readonly tls: ClientTls | undefined
@@ -48,7 +50,7 @@ export class Listener {
     this.#server = createServer(
       { noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
       protectedBy(options.tls, (socket) => this.#accept(socket)),
-    )
+    ).on('connection', () => options.gate.arrived())
   }
 
   get connections(): number {
@@ -84,7 +86,8 @@ export class Listener {
 
   #accept(socket: Socket): void {
     socket.on('error', (error) => this.#options.logger.debug({ error: error.message }, 'grpc: a connection broke'))
-    if (this.#sockets.size >= this.#options.maxClients) {
+    const { gate, maxClients } = this.#options
+    if (!gate.admit(socket, 'grpc', this.#sockets.size >= maxClients)) {
       this.rejectedTotal++
       this.#refused.add(socket)
       return

@@ -65,7 +65,7 @@ export class AdminServer {
       ...options,
       // Do not limit the number of connections: if the liveness probe were refused, Kubernetes
       // would restart the pod.
-      maxClients: Number.POSITIVE_INFINITY,
+      maxClients: null,
       maxHeadBytes: MAX_HEAD_BYTES,
       idleTimeoutMs: IDLE_TIMEOUT_MS,
       handlerOf: (connection) => () => this.#respond(connection),

@@ -13,15 +13,14 @@
  */
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import type { ClientAccount, ClientMemory, MemoryClient } from '../../connections/client-memory.ts'
+import type { ClientAccount, ClientMemory } from '../../connections/client-memory.ts'
 import { isRequestLate, LINGER_MS } from '../../connections/request-timeout.ts'
 import type { Room } from '../../connections/room-queue.ts'
 import { type SocketReader, sentBytes } from '../../connections/shared-read-buffer.ts'
-import { WaitingInput } from '../../connections/waiting-input.ts'
+import { type FlowConnection, SocketFlow } from '../../connections/socket-flow.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
-import { TimeSlice } from '../../lib/time-slice.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
 import { errorResponse } from './error-response.ts'
@@ -76,7 +75,7 @@ const MAX_WAITING_INPUT_BYTES = 64 * 1024
  */
 const MAX_UNSENT_BYTES = 64 * 1024
 
-export class HttpConnection implements MemoryClient, ResponseSink {
+export class HttpConnection implements FlowConnection, ResponseSink {
   readonly socket: Socket
   readonly request: HttpRequest
   readonly account: ClientAccount
@@ -111,13 +110,12 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   lossOfRights: () => CacheError | null = () => null
   readonly #context: ConnectionContext
   readonly #parser: RequestParser
-  readonly #timeSlice: TimeSlice
   readonly #handle: () => void
   #state: State = 'head'
-  /** Input that is not parsed yet: `#input` from `#at` on, followed by `#waitingInput`. */
+  /** Input that is not parsed yet: `#input` from `#at` on, followed by `#flow.waiting`. */
   #input = NO_BYTES
   #at = 0
-  readonly #waitingInput = new WaitingInput()
+  readonly #flow: SocketFlow
   readonly #body = new RequestBody()
   #maxBodyBytes = 0
   #bodyDone: Done<Buffer> = () => {}
@@ -132,38 +130,19 @@ export class HttpConnection implements MemoryClient, ResponseSink {
    */
   #stream: 'chunked' | 'plain' | 'omitted' | null = null
   #working = false
-  /**
-   * True while the connection has used up its time slice, and waits for other connections to be
-   * served before it continues.
-   */
-  #yielded = false
-  /**
-   * True if the last socket read filled the whole read buffer, so that Node may read this socket
-   * again in the same turn of the event loop.
-   */
-  #lastReadFull = false
-  /**
-   * True while `ClientMemory` has paused reading, because too much input of all clients is waiting.
-   */
-  #inputHeld = false
   #inputEnded = false
   /** The times (`Clock.now`) of the last traffic, and of the first byte of the current request. */
   #activeMs: number
   #requestSinceMs = 0
-  /**
-   * The total bytes that the socket had sent at the last timeout check. If the total has grown by
-   * the next check, the client is still reading.
-   */
-  #sentBytes = 0
 
   constructor(accepted: Socket, context: ConnectionContext) {
-    this.socket = context.reader.adopt(accepted, (shared, length, isFull) => this.#onData(shared, length, isFull))
+    this.#flow = new SocketFlow(accepted, this, context)
+    this.socket = this.#flow.socket
     this.#context = context
     this.#parser = new RequestParser(context.maxHeadBytes, (part) => this.#onBody(part))
     this.request = this.#parser.request
-    this.account = context.clientMemory.open(this)
+    this.account = this.#flow.account
     this.room = this.account.newRoom()
-    this.#timeSlice = new TimeSlice(context.clock)
     this.#activeMs = context.clock.now()
     this.#handle = context.handlerOf(this)
     this.socket.on('end', () => {
@@ -171,8 +150,6 @@ export class HttpConnection implements MemoryClient, ResponseSink {
       this.onGone()
       this.#proceed()
     })
-    // Socket errors need no handling, because a 'close' event follows each of them.
-    this.socket.on('error', () => {})
     this.socket.on('close', () => this.#onClose())
   }
 
@@ -324,12 +301,6 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     return sentBytes(this.socket)
   }
 
-  holdInput(held: boolean): void {
-    this.#inputHeld = held
-    this.#activeMs = this.#context.clock.now()
-    this.#updateReading()
-  }
-
   take(buffer: Buffer, start: number, end: number, release?: () => void): boolean {
     const { socket } = this
     if (start === end || !socket.writable) return true
@@ -355,34 +326,30 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     const { idleTimeoutMs, state: serverState } = this.#context
     const { requestBytes } = this.#parser
     if (this.outputBytes > 0) {
-      const sent = sentBytes(this.socket)
-      if (sent !== this.#sentBytes) this.#activeMs = nowMs
-      this.#sentBytes = sent
+      if (this.#flow.isDownloading()) this.#activeMs = nowMs
       if (nowMs - this.#activeMs >= idleTimeoutMs) this.destroy()
       return
     }
-    if (this.#state === 'serving' || this.#state === 'closed' || this.#inputHeld || this.#yielded) return
-    const silentMs = nowMs - this.#activeMs
+    if (this.#state === 'serving' || this.#state === 'closed' || this.#flow.yielded) return
+    const silentMs = this.#flow.elapsedMs(this.#activeMs, nowMs)
     if (this.#state === 'ended' || requestBytes === 0) {
       if (serverState === 'closing' || silentMs >= (this.#state === 'ended' ? LINGER_MS : idleTimeoutMs)) this.destroy()
-    } else if (isRequestLate(requestBytes, nowMs - this.#requestSinceMs, silentMs, idleTimeoutMs)) {
+    } else if (
+      isRequestLate(requestBytes, this.#flow.elapsedMs(this.#requestSinceMs, nowMs), silentMs, idleTimeoutMs)
+    ) {
       this.#refuse(new CacheError('REQUEST_TIMEOUT', 'the client did not send the complete request in time'))
     }
   }
 
-  #onData(shared: Buffer, length: number, isFull: boolean): void {
-    if (this.#state === 'ended' || this.#state === 'closed') return
-    this.#activeMs = this.#context.clock.now()
+  receive(shared: Buffer, length: number): void {
+    if (this.ended) return
+    this.#activeMs = this.#flow.readMs
     if (this.#inputBytes > 0) {
-      this.#waitingInput.push(shared, 0, length)
+      this.#flow.waiting.push(shared, 0, length)
     } else {
       this.#setInput(length === shared.length ? shared : shared.subarray(0, length))
-      // Consecutive reads in one turn of the event loop share one time slice, so that a fast sender
-      // cannot starve other connections.
-      if (!this.#lastReadFull) this.#timeSlice.begin(this.#activeMs)
-      this.#lastReadFull = isFull
-      if (!this.#yielded) this.#work()
-      if (this.#input.length > 0) this.#waitingInput.push(shared, this.#at, length)
+      if (!this.#flow.yielded) this.#work()
+      if (this.#input.length > 0) this.#flow.waiting.push(shared, this.#at, length)
       this.#setInput(NO_BYTES)
     }
     this.#settle()
@@ -394,7 +361,7 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   }
 
   get #inputBytes(): number {
-    return this.#input.length - this.#at + this.#waitingInput.heldBytes
+    return this.#input.length - this.#at + this.#flow.waiting.heldBytes
   }
 
   /**
@@ -424,8 +391,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   #serve(): void {
     const parser = this.#parser
     for (let pieces = 0; this.#wantsInput && this.#inputBytes > 0; pieces++) {
-      if (pieces > 0 && this.#timeSlice.overNow()) break
-      if (this.#input.length === 0) this.#setInput(this.#waitingInput.shift() ?? NO_BYTES)
+      if (pieces > 0 && this.#flow.slice.overNow()) break
+      if (this.#input.length === 0) this.#setInput(this.#flow.waiting.shift() ?? NO_BYTES)
       if (parser.requestBytes === 0) this.#requestSinceMs = this.#activeMs
       this.#at = parser.parse(this.#input, this.#at)
       if (this.#at === this.#input.length) this.#setInput(NO_BYTES)
@@ -523,7 +490,7 @@ export class HttpConnection implements MemoryClient, ResponseSink {
 
   #dropInput(): void {
     this.#setInput(NO_BYTES)
-    this.#waitingInput.clear()
+    this.#flow.waiting.clear()
   }
 
   /**
@@ -543,12 +510,12 @@ export class HttpConnection implements MemoryClient, ResponseSink {
    */
   #settle(): void {
     if (this.#state === 'closed') return
-    if (this.#wantsInput && !this.#yielded) {
-      if (this.#inputBytes > 0) this.#yield()
+    if (this.#wantsInput && !this.#flow.yielded) {
+      if (this.#inputBytes > 0) this.#flow.yield()
       else if (this.#inputEnded && this.#parser.requestBytes === 0) this.#end()
       else if (this.#inputEnded) this.#refuse(new CacheError('REQUEST_INVALID', 'the request is incomplete'))
     }
-    this.#updateReading()
+    this.#flow.updateReading()
     this.reportMemory()
   }
 
@@ -564,25 +531,21 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.account.update(inputBytes, outputBytes, 0, outputBytes)
   }
 
-  #yield(): void {
-    this.#yielded = true
-    this.#context.clock.soon(() => {
-      this.#yielded = false
-      this.#timeSlice.begin()
-      this.#work()
-      this.#proceed()
-    })
+  resume(): void {
+    this.#work()
+    this.#proceed()
   }
 
-  /**
-   * Pauses reading while this member has too much unprocessed input from the client (backpressure).
-   * Unread responses must not pause reading: a client that writes its whole pipeline before it
-   * reads any response would deadlock.
-   */
-  #updateReading(): void {
-    const isBehind = this.#inputBytes > MAX_WAITING_INPUT_BYTES && (this.#yielded || this.outputBytes === 0)
-    if ((isBehind || this.#inputHeld) && this.#state !== 'ended') this.socket.pause()
-    else if (this.socket.isPaused()) this.socket.resume()
+  get isBehind(): boolean {
+    return this.#inputBytes > MAX_WAITING_INPUT_BYTES && (this.#flow.yielded || this.outputBytes === 0)
+  }
+
+  get isExecuting(): boolean {
+    return this.#state === 'serving' && this.#stream === null
+  }
+
+  get ended(): boolean {
+    return this.#state === 'ended' || this.#state === 'closed'
   }
 
   /**

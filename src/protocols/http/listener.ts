@@ -23,7 +23,8 @@ import { HeadEndings } from './wire/response-head.ts'
 export interface ListenerOptions
   extends Pick<ConnectionContext, 'clock' | 'clientMemory' | 'maxHeadBytes' | 'idleTimeoutMs' | 'handlerOf'> {
   readonly logger: Logger
-  readonly maxClients: number
+  /** `null` for the port of the probes, which must answer however many clients there are. */
+  readonly maxClients: number | null
   readonly tls?: ClientTls | undefined
 }
 
@@ -51,7 +52,10 @@ export class HttpListener {
 
   constructor(options: ListenerOptions) {
     const { clock, idleTimeoutMs, maxClients, tls } = options
-    const tooMany = new CacheError('TOO_MANY_CLIENTS', `maxClients (${maxClients}) connections are open`)
+    const tooMany = new CacheError(
+      'TOO_MANY_CLIENTS',
+      `maxClients (${maxClients}) connections are open, or memory is short`,
+    )
     this.#options = options
     this.#context = {
       ...options,
@@ -65,7 +69,7 @@ export class HttpListener {
     this.#server = createServer(
       { allowHalfOpen: true, noDelay: true, pauseOnConnect: tls === undefined },
       protectedBy(tls, (socket) => this.#accept(socket)),
-    )
+    ).on('connection', () => options.clientMemory.gate.arrived())
   }
 
   /**
@@ -119,7 +123,8 @@ export class HttpListener {
   }
 
   #accept(socket: Socket): void {
-    if (this.#connections.size >= this.#options.maxClients) {
+    const { clientMemory, maxClients } = this.#options
+    if (maxClients !== null && !clientMemory.gate.admit(socket, 'http', this.#connections.size >= maxClients)) {
       this.#counters.refusedConnectionsTotal++
       this.#refused.add(socket)
       return

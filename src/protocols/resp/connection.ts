@@ -3,7 +3,7 @@
  * them, and all replies of one event-loop turn leave in one write.
  *
  * If a client does not read its replies, the execution of its requests stops, and further input
- * waits unparsed (`WaitingInput`): a client may write a whole pipeline before it reads. Input and
+ * waits unparsed (`SocketFlow`): a client may write a whole pipeline before it reads. Input and
  * output, including Pub/Sub messages, count as client memory (`client-memory.ts`).
  * The connection is also closed if a command does not arrive completely in time, or if the client
  * is idle for too long (`check`).
@@ -19,16 +19,16 @@ import type { ErrorCounter, ReplySink, ReplyWriter } from '../../commands/reply-
 import type { ChannelKind, Receiver } from '../../commands/session/pubsub.ts'
 import { Session, type SessionControl } from '../../commands/session/session.ts'
 import { unsubscribeAll } from '../../commands/table/server/pubsub.ts'
-import type { ClientAccount, ClientMemory, MemoryClient } from '../../connections/client-memory.ts'
+import type { ClientAccount, ClientMemory } from '../../connections/client-memory.ts'
 import { certificateName } from '../../connections/client-tls.ts'
 import { isRequestLate, LINGER_MS, STOP_LINGER_MS } from '../../connections/request-timeout.ts'
 import type { Room } from '../../connections/room-queue.ts'
 import { type SocketReader, sentBytes } from '../../connections/shared-read-buffer.ts'
-import { WaitingInput } from '../../connections/waiting-input.ts'
+import { type FlowConnection, SocketFlow } from '../../connections/socket-flow.ts'
 import { formatAddress } from '../../lib/address.ts'
 import { buffers } from '../../lib/buffer-pool.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
-import { TimeSlice } from '../../lib/time-slice.ts'
+import type { Clock } from '../../lib/clock.ts'
 import type { ParsedBatch } from './parsed-batch.ts'
 import { type BufferUser, type ReplyBufferPool, SLAB_BYTES } from './reply-buffer-pool.ts'
 import { COMMAND, CROSS_PROTOCOL, NEEDS_MORE, Parser, type ParserLimits } from './wire/parser.ts'
@@ -53,6 +53,7 @@ export interface ConnectionContext extends CommandContext {
    * is filled and executed synchronously.
    */
   readonly batch: ParsedBatch
+  readonly clock: Clock
   readonly reader: SocketReader
   readonly writers: ReplyBufferPool
   readonly counters: RespCounters
@@ -92,13 +93,12 @@ const CROSS_PROTOCOL_LOG_MS = 60_000
  */
 type State = 'open' | 'ending' | 'ended' | 'closed'
 
-export class Connection implements SessionControl, Receiver, ReplySink, Output, MemoryClient, BufferUser {
+export class Connection implements SessionControl, Receiver, ReplySink, Output, FlowConnection, BufferUser {
   readonly session: Session
   readonly source: Parser
   readonly account: ClientAccount
   readonly room: Room
-  /** Input that has not reached the parser yet. Empty unless execution has stopped. */
-  readonly #waitingInput = new WaitingInput()
+  readonly #flow: SocketFlow
   readonly #socket: Socket
   readonly #encrypted: boolean
   readonly #context: ConnectionContext
@@ -121,27 +121,12 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   /** Backpressure: true while execution is stopped because the client does not read its replies. */
   #throttled = false
   /**
-   * True if the connection has used up its time slice while input was left. Execution continues in
-   * the next event-loop turn.
-   */
-  #yielded = false
-  readonly #timeSlice: TimeSlice
-  /**
    * Pub/Sub messages that are held back until the command in progress has replied. The first is a
    * message that the client has published to itself, and later messages queue behind it to keep
    * their order.
    */
   #heldMessages: ((reply: ReplyWriter) => void)[] = []
   #heldMessageBytes = 0
-  /**
-   * True if the last socket read filled the whole read buffer, so that Node may read this socket
-   * again in the same event-loop turn.
-   */
-  #lastReadFull = false
-  /**
-   * True while `ClientMemory` has paused reading, because too much input of all clients is waiting.
-   */
-  #inputHeld = false
   #inputEnded = false
   /** The error reply that is sent last, before a connection in the state `ending` is closed. */
   #finalError = ''
@@ -155,11 +140,6 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #partialCommand: number | null = null
   #partialSinceMs = 0
   /**
-   * The total bytes that the socket had sent at the last timeout check. If the total has grown by
-   * the next check, the client is still reading.
-   */
-  #sentBytes = 0
-  /**
    * The total bytes of replies that the reply writer has flushed to this connection (through
    * `take`).
    */
@@ -171,12 +151,12 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #pushedBytes = 0
 
   constructor(id: number, accepted: Socket, context: ConnectionContext) {
-    const socket = context.reader.adopt(accepted, (shared, length, isFull) => this.#onData(shared, length, isFull))
+    this.#flow = new SocketFlow(accepted, this, context)
+    const { socket } = this.#flow
     this.#socket = socket
     this.#encrypted = socket instanceof TLSSocket
     this.#context = context
     this.source = new Parser(context.parserLimits)
-    this.#timeSlice = new TimeSlice(context.server.clock)
     this.session = new Session({
       id,
       // The fallbacks are needed because a socket that is already closed has no address.
@@ -189,14 +169,12 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     })
     const user = this.#encrypted ? context.server.access.certified(certificateName(socket)) : null
     if (user !== null) this.session.logIn(user)
-    this.account = context.clientMemory.open(this)
+    this.account = this.#flow.account
     this.room = this.account.newRoom()
     this.#dispatcher = new Dispatcher(this.session, this, context)
     socket.setNoDelay(true)
     socket.on('drain', () => this.#onDrain())
     socket.on('end', () => this.#onEnd())
-    // Ignore socket errors, because a 'close' event follows each of them.
-    socket.on('error', () => {})
     socket.on('close', () => this.#onClose())
   }
 
@@ -225,7 +203,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   get inputBytes(): number {
-    return this.source.pendingBytes + this.#waitingInput.bytes + (this.#working ? this.source.commandBytes : 0)
+    return this.source.pendingBytes + this.#flow.waiting.bytes + (this.#working ? this.source.commandBytes : 0)
   }
 
   /**
@@ -233,7 +211,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
    * either no command is pending or the client is blocked on keys.
    */
   get quiet(): boolean {
-    const isIdle = this.#dispatcher.idle && !this.#commandWaiting && !this.source.partial
+    const isIdle = this.#dispatcher.idle && !this.#commandWaiting && !this.source.partial && !this.#flow.yielded
     return (isIdle || this.#dispatcher.waitsForKeys) && this.outputBytes === 0
   }
 
@@ -399,11 +377,6 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     return sentBytes(this.#socket)
   }
 
-  holdInput(held: boolean): void {
-    this.#inputHeld = held
-    this.#updateReading()
-  }
-
   /**
    * Applies a change of the ACL users to this connection. If its user has lost a permission,
    * commands in progress must neither continue nor reply. They may already have changed data, and
@@ -438,8 +411,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     if (this.#state === 'closed') return
     const { counters } = this.#context
     const idleTimeoutMs = this.#context.idleTimeoutMs()
-    this.#recordOutputProgress(nowMs)
-    const silentMs = nowMs - this.session.lastActiveMs
+    if (this.#flow.isDownloading()) this.session.lastActiveMs = nowMs
+    const silentMs = this.#flow.elapsedMs(this.session.lastActiveMs, nowMs)
     if (this.#state === 'ended') {
       if (nowMs - this.#endedMs >= LINGER_MS) this.destroy()
     } else if (this.#hasPartialCommand() && this.#isPartialLate(nowMs, silentMs)) {
@@ -536,23 +509,28 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#finalError = error
   }
 
-  #onData(shared: Buffer, length: number, isFull: boolean): void {
+  receive(shared: Buffer, length: number): void {
     this.#context.counters.bytesIn += length
     if (this.#state !== 'open') return
-    if (this.#throttled || this.#commandWaiting || this.#yielded) {
-      this.session.lastActiveMs = this.#context.server.clock.now()
-      this.#waitingInput.push(shared, 0, length)
-      this.#updateReading()
+    if (this.#throttled || this.#commandWaiting || this.#flow.yielded) {
+      this.session.lastActiveMs = this.#flow.readMs
+      this.#flow.waiting.push(shared, 0, length)
+      this.#flow.updateReading()
       this.#reportMemory()
       return
     }
-    // Consecutive reads in one turn of the event loop share one time slice, so that a fast sender
-    // cannot starve other connections.
-    const continues = this.#lastReadFull
-    this.#lastReadFull = isFull
     this.source.push(shared, length)
-    this.#work(true, continues)
+    this.#work(true, true)
     this.source.detach()
+    this.#limitUnauthenticated()
+  }
+
+  resume(): void {
+    this.#work(false, true)
+    this.#limitUnauthenticated()
+  }
+
+  #limitUnauthenticated(): void {
     if (this.session.user === null && this.inputBytes > MAX_UNAUTHENTICATED_INPUT_BYTES) {
       this.#refuse('ERR Protocol error: the request is too large for a client that has not logged in')
     }
@@ -560,7 +538,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   #dropInput(): void {
     this.source.clear()
-    this.#waitingInput.clear()
+    this.#flow.waiting.clear()
     this.#commandWaiting = false
   }
 
@@ -578,20 +556,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * Resets the idle time if the socket has sent more bytes since the last check. A client that is
-   * still reading its replies must not be closed as idle, however slowly it reads.
-   */
-  #recordOutputProgress(nowMs: number): void {
-    if (this.#socket.writableLength === 0) return
-    const sent = sentBytes(this.#socket)
-    if (sent !== this.#sentBytes) this.session.lastActiveMs = nowMs
-    this.#sentBytes = sent
-  }
-
-  /**
    * Executes as much input as possible and flushes the replies. `byClient` is true if the call is
    * caused by the client sending input or reading replies, which counts as activity. If `continues`
-   * is true, the time slice of the previous call goes on instead of a new one.
+   * is true, the current time slice goes on instead of a new one.
    */
   #work(byClient: boolean = false, continues: boolean = false): void {
     if (this.#working || this.#state === 'closed') return
@@ -600,7 +567,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const { commandStats } = this.#context
     const measured = commandStats.begin()
     if (byClient) this.session.lastActiveMs = commandStats.startedMs
-    if (!continues) this.#timeSlice.begin()
+    if (!continues) this.#flow.slice.begin()
     try {
       this.#execute()
     } catch (error) {
@@ -610,7 +577,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#closeIfDone()
     this.#working = false
     this.#flush()
-    this.#updateReading()
+    this.#flow.updateReading()
     this.#reportMemory()
   }
 
@@ -627,7 +594,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #reportMemory(): void {
     if (this.#state === 'closed') this.account.close()
     else {
-      const inputBytes = this.source.heldBytes + this.#waitingInput.heldBytes + this.#dispatcher.heldBytes
+      const inputBytes = this.source.heldBytes + this.#flow.waiting.heldBytes + this.#dispatcher.heldBytes
       const outputBytes = this.#unsentBytes
       this.account.update(
         inputBytes,
@@ -641,17 +608,19 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #execute(): void {
     const { source } = this
     const dispatcher = this.#dispatcher
-    const slice = this.#timeSlice
-    while (!this.#throttled && !this.#yielded && this.#state === 'open') {
+    const slice = this.#flow.slice
+    while (!this.#flow.yielded && this.#state === 'open') {
+      // A waiting EXEC runs even if the client does not read, because others wait for its memory.
+      if (this.#throttled && !(this.#commandWaiting && dispatcher.inTransaction)) break
       if (this.#heldMessages.length > 0 && dispatcher.idle) this.#sendHeldMessages()
       if (!this.#commandWaiting && this.#executeBatch()) {
-        if (source.pendingBytes > 0 && slice.overNow()) this.#yield()
+        if (source.pendingBytes > 0 && slice.overNow()) this.#flow.yield()
         continue
       }
       if (!this.#commandWaiting) {
         const found = source.next()
         if (found === NEEDS_MORE) {
-          const waiting = this.#waitingInput.shift()
+          const waiting = this.#flow.waiting.shift()
           if (waiting === null) break
           source.pushOwned(waiting)
           continue
@@ -670,7 +639,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
         ? dispatcher.execute(source.args)
         : dispatcher.refuse(source.refusal))
       if (this.#commandWaiting) break
-      if (source.pendingBytes > 0 && (dispatcher.plain ? slice.over() : slice.overNow())) this.#yield()
+      if (source.pendingBytes > 0 && (dispatcher.plain ? slice.over() : slice.overNow())) this.#flow.yield()
     }
     if (source.pendingBytes === 0 && dispatcher.idle) dispatcher.release()
   }
@@ -687,14 +656,6 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const end = dispatcher.executeBatch(batch)
     if (end >= 0) this.source.passed(end)
     return end >= 0
-  }
-
-  #yield(): void {
-    this.#yielded = true
-    this.#context.server.clock.soon(() => {
-      this.#yielded = false
-      this.#work()
-    })
   }
 
   /**
@@ -725,7 +686,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
       this.session.answering = null
       this.reply().error(this.#finalError)
       this.end()
-    } else if (this.#inputEnded && !this.#commandWaiting && !this.#throttled && !this.#yielded) {
+    } else if (this.#inputEnded && !this.#commandWaiting && !this.#throttled && !this.#flow.yielded) {
       this.end()
     }
   }
@@ -743,18 +704,17 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   /**
-   * Pauses reading (backpressure) while too much of the client's input is waiting to be executed.
-   * Unread replies must not pause reading, because a client that writes its whole pipeline before
-   * it reads would deadlock. A blocked command such as BLPOP must not pause reading either: a
-   * paused socket does not notice a disconnect, so the command would pop an item that nobody
-   * receives.
+   * A blocked command such as BLPOP must not pause reading: a paused socket does not notice a
+   * disconnect, so the command would pop an item that nobody receives.
    */
-  #updateReading(): void {
+  get isBehind(): boolean {
     const waitsForReplies = this.#commandWaiting && !this.#dispatcher.waitsForKeys
-    const behind = this.#yielded || (waitsForReplies && this.inputBytes > MAX_WAITING_INPUT_BYTES)
-    if ((this.#inputHeld || (behind && this.#unsentBytes === 0 && !this.#throttled)) && !this.ended)
-      this.#socket.pause()
-    else if (this.#socket.isPaused()) this.#socket.resume()
+    const hasBacklog = this.#flow.yielded || (waitsForReplies && this.inputBytes > MAX_WAITING_INPUT_BYTES)
+    return hasBacklog && this.#unsentBytes === 0 && !this.#throttled
+  }
+
+  get isExecuting(): boolean {
+    return (this.#commandWaiting || !this.#dispatcher.idle) && !this.blocked && !this.#throttled
   }
 
   #schedule(): void {
@@ -768,7 +728,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   #hasPartialCommand(): boolean {
-    const stopped = this.#commandWaiting || this.#throttled || this.#yielded || this.#inputHeld
+    const stopped = this.#commandWaiting || this.#throttled || this.#flow.yielded
     return this.source.partial && !stopped && this.#dispatcher.idle
   }
 
@@ -778,7 +738,12 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
       this.#partialCommand = ended
       this.#partialSinceMs = nowMs
     }
-    return isRequestLate(arrivedBytes, nowMs - this.#partialSinceMs, silentMs, this.#context.idleTimeoutMs())
+    return isRequestLate(
+      arrivedBytes,
+      this.#flow.elapsedMs(this.#partialSinceMs, nowMs),
+      silentMs,
+      this.#context.idleTimeoutMs(),
+    )
   }
 
   #mayBeIdle(): boolean {

@@ -353,7 +353,7 @@ export class RespServer {
     return createServer(
       SOCKET_OPTIONS,
       protectedBy(tls, (socket) => this.#accept(socket, context)),
-    )
+    ).on('connection', () => context.clientMemory.gate.arrived())
   }
 
   #buildEngine(): ScriptEngine {
@@ -381,6 +381,8 @@ export class RespServer {
       paused: this.#paused,
       logger,
       clientMemory,
+      clock: this.#options.clock,
+      executions: clientMemory.executions,
       maxManyBytes: clientMemory.limits.connectionBytes,
       maxReplyBytes: clientMemory.maxResponseBytes,
       commandStats: this.#commandStats,
@@ -454,7 +456,7 @@ export class RespServer {
   }
 
   #accept(socket: Socket, context: ConnectionContext): void {
-    if (this.#connections.size >= this.#limits.maxClients) {
+    if (!context.clientMemory.gate.admit(socket, 'resp', this.#connections.size >= this.#limits.maxClients)) {
       this.#rejected++
       this.#refused.add(socket)
       return

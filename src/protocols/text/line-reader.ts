@@ -130,7 +130,7 @@ export class LineReader {
     if (length > this.#held.length) {
       // Size the first buffer for an incomplete line without spare capacity, because many clients
       // may begin a long line at the same time. If the line grows further, double the size.
-      const capacity = this.#heldLength === 0 ? length : Math.min(length * 2, this.#maxLineBytes)
+      const capacity = Math.max(length, Math.min(2 * this.#held.length, this.#maxLineBytes))
       const grown = Buffer.allocUnsafe(Math.max(INITIAL_CAPACITY, capacity))
       this.#held.copy(grown, 0, 0, this.#heldLength)
       this.#held = grown

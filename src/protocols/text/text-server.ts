@@ -18,6 +18,7 @@ import type { Cache } from '../../cache/cache.ts'
 import type { ClientMemory } from '../../connections/client-memory.ts'
 import { type ClientTls, protectedBy } from '../../connections/client-tls.ts'
 import { RefusedConnections } from '../../connections/refused-connections.ts'
+import { EVENT_READER } from '../../connections/shared-read-buffer.ts'
 import { stopListening } from '../../connections/stop-listening.ts'
 import { type Clock, type Timer, untilNext } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
@@ -80,12 +81,22 @@ export class TextServer {
     this.#refused = new RefusedConnections(clock, TOO_MANY_CLIENTS)
     this.#counters = new TextCounters(options.observe)
     const maxLineBytes = ESCAPED_BYTES * (maxKeyBytes + maxValueBytes) + LINE_MARGIN_BYTES
-    this.#context = { access, cache, clock, logger, requests, counters: this.#counters, maxLineBytes, clientMemory }
+    this.#context = {
+      access,
+      cache,
+      clock,
+      logger,
+      requests,
+      counters: this.#counters,
+      maxLineBytes,
+      clientMemory,
+      reader: EVENT_READER,
+    }
     const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
     this.#server = createServer(
       settings,
       protectedBy(options.tls, (socket) => this.#accept(socket)),
-    )
+    ).on('connection', () => clientMemory.gate.arrived())
     access.onChange(() => {
       for (const session of this.#sessions) session.renewUser()
     })
@@ -136,7 +147,8 @@ export class TextServer {
 
   #accept(socket: Socket): void {
     socket.on('error', (error) => this.#options.logger.debug({ error: error.message }, 'telnet: a connection broke'))
-    if (this.#sessions.size >= this.#options.maxClients) {
+    const { clientMemory, maxClients } = this.#options
+    if (!clientMemory.gate.admit(socket, 'text', this.#sessions.size >= maxClients)) {
       this.#counters.rejectedTotal++
       this.#refused.add(socket)
       return

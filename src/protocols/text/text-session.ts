@@ -1,6 +1,6 @@
 /**
  * Text session: one connection. It executes the commands of a client in order. If the client does
- * not read its responses, execution stops (backpressure), and later input waits in `WaitingInput`,
+ * not read its responses, execution stops (backpressure), and later input waits in `SocketFlow`,
  * because a client may write a whole pipeline before it reads. Input and output count as client
  * memory.
  *
@@ -13,15 +13,14 @@ import { type AccessControl, DEFAULT_USER } from '../../access/index.ts'
 import type { Cache, Scan, ScanPage } from '../../cache/cache.ts'
 import { Op, Operation, type Outcome, type Requester } from '../../cache/operation.ts'
 import { ClientLogin, type Grant } from '../../connections/client-login.ts'
-import type { ClientAccount, ClientMemory, MemoryClient } from '../../connections/client-memory.ts'
+import type { ClientAccount, ClientMemory } from '../../connections/client-memory.ts'
 import { requestDeadlineMs } from '../../connections/request-timeout.ts'
 import type { Room } from '../../connections/room-queue.ts'
-import { sentBytes } from '../../connections/shared-read-buffer.ts'
-import { WaitingInput } from '../../connections/waiting-input.ts'
+import { type SocketReader, sentBytes } from '../../connections/shared-read-buffer.ts'
+import { type FlowConnection, SocketFlow } from '../../connections/socket-flow.ts'
 import { ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
-import { TIME_SLICE_MS } from '../../lib/time-slice.ts'
 import { ValueKind } from '../../model/entry.ts'
 import { type CacheError, type Done, type ErrorCode, publicCode } from '../../model/errors.ts'
 import { clientKey } from '../../model/stored-key.ts'
@@ -43,6 +42,8 @@ export interface SessionContext {
   readonly requests: RequestLog
   readonly maxLineBytes: number
   readonly clientMemory: ClientMemory
+  /** Must not reuse its buffers, because `LineReader` keeps them. */
+  readonly reader: SocketReader
 }
 
 /**
@@ -55,11 +56,6 @@ const WRITE_BYTES = 64 * 1024
  * unsent. If half of a connection's memory limit is less than this, that lower value is used.
  */
 const BACKPRESSURE_BYTES = 256 * 1024
-/**
- * The most bytes that Node delivers in one chunk. After a chunk of this size, Node may read again
- * in the same turn of the event loop.
- */
-const READ_BYTES = 64 * 1024
 /**
  * Maximum length of a line before the login, so that an unauthenticated client can occupy only
  * little memory.
@@ -87,14 +83,11 @@ const LINE_FEED = 0x0a
  */
 type State = 'open' | 'ending' | 'ended' | 'closed'
 
-export class TextSession implements MemoryClient, Requester {
+export class TextSession implements FlowConnection, Requester {
   readonly #socket: Socket
   readonly #context: SessionContext
   readonly #reader: LineReader
-  /**
-   * Input that has arrived while execution was stopped, and that `#reader` has not received yet.
-   */
-  readonly #waitingInput = new WaitingInput()
+  readonly #flow: SocketFlow
   readonly #command = new TextCommand()
   readonly #operation = new Operation()
   readonly #timing: Timing
@@ -118,19 +111,6 @@ export class TextSession implements MemoryClient, Requester {
   #inputEnded = false
   /** True while no command is executed, because the client has too many unread responses. */
   #hasBackpressure = false
-  /** True while the session has used up its time slice and lets other connections run first. */
-  #yielded = false
-  /**
-   * True while `ClientMemory` has paused reading, because too much input of all clients is waiting.
-   */
-  #inputHeld = false
-  /** The time (`Clock.now`) at which the current time slice ends. */
-  #sliceEndMs = 0
-  /**
-   * True if the last chunk of input had the maximum size, so that another may follow in the same
-   * turn of the event loop.
-   */
-  #lastReadFull = false
   #scan: Scan | null = null
   #listed = 0
   /** True while `KEYS` waits for the client to read, and has not requested its next page. */
@@ -159,11 +139,11 @@ export class TextSession implements MemoryClient, Requester {
     this.#reader = new LineReader(context.maxLineBytes)
     this.#timing = new Timing(context.clock)
     this.#login = new ClientLogin(context, 'text', socket, this.#barrier)
-    this.#account = context.clientMemory.open(this)
+    this.#flow = new SocketFlow(socket, this, context)
+    this.#account = this.#flow.account
     this.#room = this.#account.newRoom()
     this.#backpressureBytes = Math.min(BACKPRESSURE_BYTES, context.clientMemory.limits.connectionBytes / 2)
     this.#sinceMs = this.#activeMs = context.clock.now()
-    socket.on('data', (chunk: Buffer) => this.#onData(chunk))
     socket.on('end', () => this.#onEnd())
     socket.on('close', () => this.#onClose())
   }
@@ -216,11 +196,12 @@ export class TextSession implements MemoryClient, Requester {
    * connection stays open as long as it has an incomplete line of input or unread output.
    */
   endIfIdle(nowMs: number, timeoutMs: number, quietOnly: boolean): void {
-    if (nowMs - this.#activeMs < timeoutMs) return
+    if (this.#flow.isDownloading()) this.#activeMs = nowMs
+    if (this.#flow.elapsedMs(this.#activeMs, nowMs) < timeoutMs) return
     const stuck = this.#hasBackpressure || this.#socket.writableLength > 0
     // Do not treat a connection as idle while it has a command in progress or is half-closed. Other
     // timeouts cover these two cases.
-    if (!stuck && (this.#commandInProgress || this.#ended)) return
+    if (!stuck && (this.#commandInProgress || this.ended)) return
     if (quietOnly) {
       if (!stuck && !this.#reader.partial) this.end()
       return
@@ -237,8 +218,8 @@ export class TextSession implements MemoryClient, Requester {
   /** Closes the connection if the rest of a line does not arrive in time. */
   endIfLate(nowMs: number): void {
     const reader = this.#reader
-    if (this.#state !== 'open' || !reader.partial || this.#stopped || this.#inputHeld) return
-    if (nowMs - this.#activeMs >= requestDeadlineMs(reader.partialBytes)) this.#failLateLine()
+    if (this.#state !== 'open' || !reader.partial || this.#stopped) return
+    if (this.#flow.elapsedMs(this.#activeMs, nowMs) >= requestDeadlineMs(reader.partialBytes)) this.#failLateLine()
   }
 
   #failLateLine(): void {
@@ -248,23 +229,25 @@ export class TextSession implements MemoryClient, Requester {
     this.end()
   }
 
-  #onData(chunk: Buffer): void {
+  receive(chunk: Buffer): void {
     this.#context.counters.readBytesTotal += chunk.length
     if (this.#state !== 'open') return
     if (this.#stopped) {
       this.#activeMs = this.#context.clock.now()
-      this.#waitingInput.push(chunk, 0, chunk.length)
-      this.#updateReading()
+      this.#flow.waiting.push(chunk, 0, chunk.length)
+      this.#flow.updateReading()
       this.#reportMemory()
       return
     }
-    // Chunks that are read in one turn of the event loop share one time slice, so that a fast
-    // sender cannot starve other connections.
-    const continues = this.#lastReadFull
-    this.#lastReadFull = chunk.length === READ_BYTES
     const began = !this.#reader.partial
     this.#reader.push(chunk)
-    this.#work(continues)
+    this.resume()
+    if (began && this.#reader.partial) this.#activeMs = this.#context.clock.now()
+  }
+
+  resume(): void {
+    if (this.#stopped) return
+    this.#work(true)
     if (
       this.#reader.partialBytes > MAX_UNAUTHENTICATED_LINE_BYTES &&
       this.#login.isRequired &&
@@ -273,17 +256,16 @@ export class TextSession implements MemoryClient, Requester {
       this.#error('The line is too long for a client that has not logged in')
       this.end()
     }
-    if (began && this.#reader.partial) this.#activeMs = this.#context.clock.now()
     this.#reportMemory()
   }
 
-  get #ended(): boolean {
+  get ended(): boolean {
     return this.#state === 'ended' || this.#state === 'closed'
   }
 
   /** Whether execution has stopped, so that new input must be queued. */
   get #stopped(): boolean {
-    return this.#commandInProgress || this.#hasBackpressure || this.#yielded
+    return this.#commandInProgress || this.#hasBackpressure || this.#flow.yielded
   }
 
   get description(): string {
@@ -292,7 +274,7 @@ export class TextSession implements MemoryClient, Requester {
 
   evict(reason: string): void {
     this.#reader.drop()
-    this.#waitingInput.clear()
+    this.#flow.waiting.clear()
     // If a response is pending, the connection is reset, because after a normal close the client
     // could mistake a truncated response for a complete one.
     if (this.#state !== 'open' || this.#commandInProgress || this.outputBytes > 0) {
@@ -308,15 +290,10 @@ export class TextSession implements MemoryClient, Requester {
     return sentBytes(this.#socket)
   }
 
-  holdInput(held: boolean): void {
-    this.#inputHeld = held
-    this.#updateReading()
-  }
-
   #reportMemory(): void {
     if (this.#socket.destroyed) return
     const { writableLength } = this.#socket
-    this.#account.update(this.#reader.heldBytes + this.#waitingInput.heldBytes, writableLength, 0, writableLength)
+    this.#account.update(this.#reader.heldBytes + this.#flow.waiting.heldBytes, writableLength, 0, writableLength)
   }
 
   /**
@@ -336,12 +313,12 @@ export class TextSession implements MemoryClient, Requester {
     if (this.#working) return
     this.#working = true
     this.#sinceMs = this.#context.clock.now()
-    if (!continues) this.#sliceEndMs = this.#sinceMs + TIME_SLICE_MS
+    if (!continues) this.#flow.slice.begin(this.#sinceMs)
     let more = false
     while (!more && this.#state === 'open' && !this.#stopped) {
       const result = this.#reader.next()
       if (result === 'more') {
-        const waiting = this.#waitingInput.shift()
+        const waiting = this.#flow.waiting.shift()
         if (waiting === null) more = true
         else this.#reader.push(waiting)
         continue
@@ -353,7 +330,7 @@ export class TextSession implements MemoryClient, Requester {
         this.#barrier.fail(error)
       }
       if (this.#out.length >= WRITE_BYTES) this.#flush()
-      if (this.#sinceMs >= this.#sliceEndMs) this.#yield()
+      if (this.#flow.slice.overNow(this.#sinceMs)) this.#flow.yield()
     }
     this.#working = false
     if (more && this.#inputEnded && this.#state === 'open') this.#state = 'ending'
@@ -362,26 +339,20 @@ export class TextSession implements MemoryClient, Requester {
       return
     }
     this.#flush()
-    this.#updateReading()
+    this.#flow.updateReading()
   }
 
-  #yield(): void {
-    this.#yielded = true
-    this.#context.clock.soon(() => {
-      this.#yielded = false
-      if (!this.#stopped) this.#work()
-    })
+  get isBehind(): boolean {
+    return (
+      (this.#commandInProgress || this.#flow.yielded) &&
+      !this.#hasBackpressure &&
+      !this.#waitsForClient &&
+      this.#state === 'open'
+    )
   }
 
-  /**
-   * Pauses reading while a command is in progress, while the session has yielded, or while the
-   * input of all clients exceeds its memory limit. Unread responses must not pause reading: a
-   * client that writes its whole pipeline before it reads any response would deadlock.
-   */
-  #updateReading(): void {
-    const behind = (this.#commandInProgress || this.#yielded) && !this.#hasBackpressure && !this.#waitsForClient
-    if ((this.#inputHeld || behind) && this.#state === 'open') this.#socket.pause()
-    else this.#socket.resume()
+  get isExecuting(): boolean {
+    return this.isBehind
   }
 
   /**
@@ -535,7 +506,7 @@ export class TextSession implements MemoryClient, Requester {
     }
     this.#flush()
     this.#isListingPaused = this.#hasBackpressure
-    if (this.#isListingPaused) this.#updateReading()
+    if (this.#isListingPaused) this.#flow.updateReading()
     else this.#context.clock.soon(this.#barrier.around(() => this.#nextPage()))
   }
 
@@ -631,7 +602,7 @@ export class TextSession implements MemoryClient, Requester {
     if (!this.#hasBackpressure || this.#socket.writableLength >= this.#backpressureBytes) return
     this.#hasBackpressure = false
     if (this.#scan !== null) {
-      this.#updateReading()
+      this.#flow.updateReading()
       if (this.#isListingPaused) this.#nextPage()
     } else if (!this.#stopped) {
       this.#work()
@@ -639,7 +610,7 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   #finish(): void {
-    if (this.#ended) return
+    if (this.ended) return
     this.#flush()
     this.#state = 'ended'
     halfClose(this.#socket, this.#context.clock)
@@ -649,7 +620,7 @@ export class TextSession implements MemoryClient, Requester {
     this.#inputEnded = true
     this.#state = 'closed'
     this.#reader.drop()
-    this.#waitingInput.clear()
+    this.#flow.waiting.clear()
     this.#account.close()
     this.#scan?.close()
     this.#scan = null

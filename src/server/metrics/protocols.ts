@@ -86,9 +86,12 @@ export function registerProtocolMetrics(
     metrics.counter(`jackdaw_${name}`, help, read, labels)
 
   metrics.gauge('jackdaw_connections', 'Open client connections.', () => connections(read()), ['protocol'])
-  counter('connections_refused_total', 'Client connections refused because of maxClients.', () => refused(read()), [
-    'protocol',
-  ])
+  counter(
+    'connections_refused_total',
+    'Client connections refused because of maxClients or memory.',
+    () => refused(read()),
+    ['protocol'],
+  )
   counter(
     'idle_connections_closed_total',
     'Client connections closed because they were idle, or did not complete a request in time.',

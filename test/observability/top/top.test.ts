@@ -13,6 +13,7 @@ import { SlowLog } from '../../../src/observability/slow-log.ts'
 import { nameOf, prefixesOf, shownName } from '../../../src/observability/top/key-names.ts'
 import { Tally } from '../../../src/observability/top/tally.ts'
 import type { TopReport } from '../../../src/observability/top/top-report.ts'
+import { NO_FLOW } from '../../support/client-memory.ts'
 import { cluster } from '../../support/cluster.ts'
 import { deleteOf, getOf, setOf } from '../../support/operations.ts'
 
@@ -124,7 +125,10 @@ test('memory by prefix is estimated at once and complete later, without replicas
 test('clients are grouped over all members, with the requests of closed connections', () => {
   const { members, all, report } = started()
   const open = (at: number, name: string, requests: number) =>
-    all[at]?.clients.open({ description: `resp ::1:500${at}`, name, requests, evict: () => {}, measureOutput: () => 0 })
+    all[at]?.clients.open(
+      { description: `resp ::1:500${at}`, name, requests, evict: () => {}, measureOutput: () => 0 },
+      NO_FLOW,
+    )
   open(0, 'web', 100)
   open(1, 'web', 100)
   open(2, 'web', 100)?.close()

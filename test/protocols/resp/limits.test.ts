@@ -171,13 +171,16 @@ test('a pop whose items do not fit into a script fails, and they stay', async ()
 
 test('a transaction with too many keys is refused before memory is allocated', async () => {
   const client = await (
-    await start({ clientMemory: clientMemory({ connectionBytes: 1024 * 1024 }), maxRequestBytes: 400_000 })
+    await start({
+      clientMemory: clientMemory({ connectionBytes: 1024 * 1024, executionBytes: 400_000 }),
+      maxRequestBytes: 400_000,
+    })
   ).client()
   await client.ask(`MSETNX${' k 1'.repeat(501)}`, "-ERR too many keys for 'msetnx': the limit is 500\r\n")
   await client.ask(
     `MULTI\nMGET${' k'.repeat(1000)}\nEXEC`,
     [
-      '+OK\r\n-ERR the transaction is over the limit of 400000 bytes\r\n',
+      '+OK\r\n-ERR the transaction has too many commands or keys for the memory of this member: split it\r\n',
       '-EXECABORT Transaction discarded because of previous errors.\r\n',
     ].join(''),
   )

@@ -66,6 +66,8 @@ const DASH = 0x2d
 const MAX_DIGITS = 15
 
 const INITIAL_CARRY_BYTES = 1024
+/** The space behind a large value, for the rest of the read that completes it. */
+const TAIL_BYTES = 64 * 1024
 
 /** Results of `#length` other than a length: the line is incomplete, invalid or negative. */
 const UNFINISHED = -3
@@ -466,6 +468,9 @@ export class Parser {
       // The capacity is rounded up to a power of two, so that a long command is copied only a few
       // times. The command's lengths were checked before, so the buffer stays below twice the size
       // limit of a request.
+      const bulkEnd = this.#position - this.#unreadStart + this.#bulkBytes
+      // A command that is mostly one value needs little more than that value.
+      if (2 * this.#bulkBytes > needed) capacity = Math.min(capacity, Math.max(needed, bulkEnd) + TAIL_BYTES)
       const grown = allocate(capacity)
       this.#input.copy(grown, 0, this.#unreadStart, this.#unreadEnd)
       if (this.#missingArguments >= 0) this.args.rebase(grown, this.#unreadStart)

@@ -10,7 +10,7 @@ import { CommandTable } from '../../../../src/commands/table/command-table.ts'
 import { type Clock, SystemClock } from '../../../../src/lib/clock.ts'
 import { CacheError, type ErrorCode } from '../../../../src/model/errors.ts'
 import { COMMANDS } from '../../../../src/protocols/resp/index.ts'
-import { clientMemory } from '../../../support/client-memory.ts'
+import { clientMemory, NO_FLOW } from '../../../support/client-memory.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
 import { localCache } from '../../../support/local-cache.ts'
 import { SimulatedResp } from '../../../support/simulated-resp.ts'
@@ -258,7 +258,7 @@ test('a pipeline that waits for memory is not closed with the clients that do no
   const memory = clientMemory({ totalBytes: MIB }, Object.assign(new SystemClock(), { after: clock.after.bind(clock) }))
   return Member.during({ clientMemory: memory }, async (member) => {
     await member.post('/', ['SET', 'k', 'v'.repeat(500_000)])
-    const other = memory.open({ description: 'resp other:1', evict: () => {}, measureOutput: () => 0 })
+    const other = memory.open({ description: 'resp other:1', evict: () => {}, measureOutput: () => 0 }, NO_FLOW)
     other.update(0, 900_000, 0, 900_000)
     const response = member.post('/pipeline', list('INCR n', 'GET k'))
     await until(() => memory.rooms.length === 1)

@@ -21,7 +21,7 @@ import { SeededRandom } from '../../../../src/lib/random.ts'
 import { Entry } from '../../../../src/model/entry.ts'
 import { slotOf } from '../../../../src/model/slot.ts'
 import { accessWith } from '../../../support/access.ts'
-import { clientMemory } from '../../../support/client-memory.ts'
+import { clientMemory, NO_FLOW } from '../../../support/client-memory.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
 import { deleteOf, setOf } from '../../../support/operations.ts'
 import { elementsOf, endOfReply } from '../../../support/raw-resp.ts'
@@ -115,7 +115,7 @@ class Client {
   constructor(server: Server) {
     this.server = server
     this.#writer = new ReplyWriter({ take: (bytes, end) => this.#take(bytes, end) }, 4096)
-    const account = clientMemory().open({ description: 'near cache', evict: () => {}, measureOutput: () => 0 })
+    const account = clientMemory().open({ description: 'near cache', evict: () => {}, measureOutput: () => 0 }, NO_FLOW)
     const room = account.newRoom()
     const control = {
       room,

@@ -36,6 +36,10 @@ export class Budget {
     this.#grant()
   }
 
+  isWaiting(reservation: Reservation): boolean {
+    return this.#waiting.has(reservation)
+  }
+
   #grant(): void {
     for (const next of this.#waiting) {
       if (this.#usedBytes > 0 && this.#usedBytes + next.bytes > this.limitBytes) return

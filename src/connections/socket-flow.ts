@@ -1,0 +1,120 @@
+/**
+ * Socket flow: the flow control of one client socket, for RESP, HTTP and text. It decides when the
+ * socket is read and when its requests give way to other clients, and it represents the connection
+ * in `ClientMemory`. The connection parses requests and writes responses.
+ *
+ * Reading pauses while the member is behind with the client's requests, or while the connection
+ * waits for memory. Unread responses never pause reading, because a client that writes its whole
+ * pipeline before it reads would deadlock. The input of such a client is kept in `waiting`.
+ */
+import type { Socket } from 'node:net'
+import type { Clock } from '../lib/clock.ts'
+import { TimeSlice } from '../lib/time-slice.ts'
+import type { ClientAccount, ClientMemory, InputFlow, MemoryClient } from './client-memory.ts'
+import { type SocketReader, sentBytes } from './shared-read-buffer.ts'
+import { WaitingInput } from './waiting-input.ts'
+
+export interface FlowConnection extends MemoryClient, Pick<InputFlow, 'isExecuting'> {
+  /** Whether enough input waits for the member, and not for the client to read its responses. */
+  readonly isBehind: boolean
+  /** Whether the connection discards its input. It is then always read, to notice its close. */
+  readonly ended: boolean
+  /** Executes `shared[0, length)`, or adds it to `waiting`. The bytes are valid during the call. */
+  receive(shared: Buffer, length: number): void
+  /** Continues to execute requests after `yield`. */
+  resume(): void
+}
+
+interface FlowContext {
+  readonly clock: Clock
+  readonly clientMemory: ClientMemory
+  readonly reader: SocketReader
+}
+
+export class SocketFlow implements InputFlow {
+  readonly socket: Socket
+  readonly account: ClientAccount
+  /** Input that has arrived while execution was stopped. */
+  readonly waiting = new WaitingInput()
+  readonly slice: TimeSlice
+  /** True while the connection lets other clients run first, and must not execute requests. */
+  yielded = false
+  /** The time (`Clock.now`) of the last read. */
+  readMs = 0
+  readonly #connection: FlowConnection
+  readonly #context: FlowContext
+  /** True if the last read filled the buffer, so that another may follow in the same turn. */
+  #lastReadFull = false
+  #isHeld = false
+  #releasedMs = Number.NEGATIVE_INFINITY
+  #sentBytes = 0
+
+  constructor(accepted: Socket, connection: FlowConnection, context: FlowContext) {
+    this.#connection = connection
+    this.#context = context
+    this.slice = new TimeSlice(context.clock)
+    this.socket = context.reader.adopt(accepted, (shared, length, isFull) => this.#onRead(shared, length, isFull))
+    this.account = context.clientMemory.open(connection, this)
+    this.socket.on('error', ignore)
+  }
+
+  get isExecuting(): boolean {
+    return this.yielded || this.#connection.isExecuting
+  }
+
+  holdInput(isHeld: boolean): void {
+    this.#isHeld = isHeld
+    if (!isHeld) this.#releasedMs = this.#context.clock.now()
+    this.updateReading()
+  }
+
+  /** Pauses or resumes reading. Must be called when `isBehind` or `ended` may have changed. */
+  updateReading(): void {
+    const connection = this.#connection
+    if ((this.#isHeld || connection.isBehind) && !connection.ended) this.socket.pause()
+    else if (this.socket.isPaused()) this.socket.resume()
+  }
+
+  /** Serves the other clients, and then resumes the connection with a new time slice. */
+  yield(): void {
+    this.yielded = true
+    const { clock, clientMemory } = this.#context
+    const resume = (): void => {
+      this.yielded = false
+      this.slice.begin()
+      this.#connection.resume()
+    }
+    if (clientMemory.gate.isInBurst) clientMemory.gate.afterBurst(resume)
+    else clock.soon(resume)
+  }
+
+  /**
+   * Returns the time since `sinceMs` that counts against a timeout. A wait for memory is not the
+   * client's fault, so it restarts that time.
+   */
+  elapsedMs(sinceMs: number, nowMs: number): number {
+    return this.#isHeld ? 0 : nowMs - Math.max(sinceMs, this.#releasedMs)
+  }
+
+  /** Whether the client has unread output, and has read some since the last call. */
+  isDownloading(): boolean {
+    if (this.socket.writableLength === 0) return false
+    const earlierBytes = this.#sentBytes
+    this.#sentBytes = sentBytes(this.socket)
+    return this.#sentBytes !== earlierBytes
+  }
+
+  #onRead(shared: Buffer, length: number, isFull: boolean): void {
+    const { clock, clientMemory } = this.#context
+    this.readMs = clock.now()
+    // Consecutive reads in one turn of the event loop share one time slice, so that a fast sender
+    // cannot starve other connections.
+    if (!this.#lastReadFull) this.slice.begin(this.readMs)
+    this.#lastReadFull = isFull
+    if (clientMemory.gate.isInBurst && !this.yielded) this.yield()
+    this.#connection.receive(shared, length)
+  }
+}
+
+/** Socket errors need no handling, because a 'close' event follows each of them. */
+function ignore(): void {}
