@@ -21,12 +21,11 @@ import { parseScript, type Script } from '../../scripting/index.ts'
 import { MemberSync } from '../member-sync.ts'
 import { MEMBER_CHANNEL } from '../session/pubsub.ts'
 
-/**
- * Two size limits: the first for all scripts that SCRIPT LOAD has stored, and the second for the
- * whole script cache.
- */
-const MAX_LOADED_BYTES = 8 * 1024 * 1024
-const MAX_BYTES = 16 * 1024 * 1024
+/** The bounds of the cache's size. All scripts must fit into one message between members. */
+const MIN_BYTES = 16 * 1024 * 1024
+const MAX_BYTES = 48 * 1024 * 1024
+/** The part of the cache that SCRIPT LOAD may fill. The rest stays for the scripts of EVAL. */
+const LOADED_SHARE = 7 / 8
 /** The memory of a script in addition to its source. */
 const OVERHEAD_BYTES = 512
 
@@ -67,16 +66,20 @@ interface Stored {
 
 export class ScriptCache {
   readonly sync: MemberSync
+  /** How often SCRIPT LOAD was refused since the last SCRIPT FLUSH. */
+  refusals = 0
   readonly #cluster: Cluster
   readonly #clock: Clock
   /** The cached scripts by SHA-1, in the order of eviction. */
   readonly #scripts = new Map<string, Stored>()
+  readonly #maxBytes: number
   #bytes = 0
   #loadedBytes = 0
   #flushes = 0
   #isCopying = false
 
-  constructor(cache: Pick<Cache, 'cluster' | 'topology'>, clock: Clock) {
+  constructor(cache: Pick<Cache, 'cluster' | 'topology'>, clock: Clock, maxBytes: number = MIN_BYTES) {
+    this.#maxBytes = Math.min(MAX_BYTES, Math.max(MIN_BYTES, maxBytes))
     this.#cluster = cache.cluster
     this.#clock = clock
     this.sync = new MemberSync(cache, (member, done) => this.#copyFrom(member, done))
@@ -104,9 +107,9 @@ export class ScriptCache {
     return this.#add(body, false)
   }
 
-  /** Whether SCRIPT LOAD may store this script without exceeding `MAX_LOADED_BYTES`. */
+  /** Whether SCRIPT LOAD has memory for this script, or has already stored it. */
   hasRoom(body: Buffer): boolean {
-    return this.#loadedBytes + sizeOf(body) <= MAX_LOADED_BYTES
+    return this.#loadedBytes + sizeOf(body) <= this.#maxBytes * LOADED_SHARE || this.#scripts.get(hash('sha1', body))?.loaded === true
   }
 
   /**
@@ -141,6 +144,7 @@ export class ScriptCache {
         this.#cluster.publish(MEMBER_CHANNEL, message(stored.loaded ? LOAD : KEEP, stored.script.body), () => {})
     } else if (type === FLUSH) {
       this.#flushes++
+      this.refusals = 0
       this.#scripts.clear()
       this.#bytes = 0
       this.#loadedBytes = 0
@@ -189,7 +193,7 @@ export class ScriptCache {
     }
     // Evict with the second-chance algorithm. Exact LRU would have to move a script at each use.
     for (const [name, oldest] of this.#scripts) {
-      if (this.#bytes <= MAX_BYTES) break
+      if (this.#bytes <= this.#maxBytes) break
       if (oldest.loaded || oldest === stored) continue
       this.#scripts.delete(name)
       if (oldest.used) this.#scripts.set(name, oldest)

@@ -208,8 +208,10 @@ export class ScriptRunner implements Scripts {
   load(body: Buffer, session: Session, done: (sha: string) => void): void {
     const { scripts } = this.#options
     const { sha } = this.#compiled(body, session)
-    if (!scripts.hasRoom(body))
+    if (!scripts.hasRoom(body)) {
+      if (scripts.refusals++ === 0) this.#options.logger.warn({ scripts: scripts.count }, 'refusing SCRIPT LOAD: the memory for scripts is full')
       throw new ReplyError('ERR there is no room for a further script: SCRIPT FLUSH removes all')
+    }
     scripts.load(body, () => done(sha))
   }
 

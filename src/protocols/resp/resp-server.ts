@@ -224,7 +224,7 @@ export class RespServer {
     this.#trace = new CommandTrace(options.clock, options.requests)
     this.#commandStats = new CommandStats(options.clock, table.all, options.observe)
     this.#redirects = new ClusterRedirects(options.cache.topology)
-    this.#scripts = new ScriptCache(options.cache, options.clock)
+    this.#scripts = new ScriptCache(options.cache, options.clock, options.clientMemory.limits.totalBytes / 2)
     this.#atomic = new AtomicCommands(table, options.logger)
     this.#waiters = new KeyWaiters(options.cache.cluster, options.clock, mayAddItems)
     this.#leases = new LeaseReads(options.cache, options.clock, options.logger)

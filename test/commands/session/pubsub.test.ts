@@ -91,11 +91,11 @@ test('RESET ends all subscriptions', async () => {
   await client.ask('SUBSCRIBE a\nRESET\nPUBLISH a x', '*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n+RESET\r\n:0\r\n')
 })
 
-test('subscribed names have a limit in bytes', async () => {
+test('subscribed names are limited only by client memory', async () => {
   const client = await (await start()).client()
   const names = Array.from({ length: 1100 }, (_, i) => `$1000\r\n${String(i).padEnd(1000, 'a')}\r\n`)
   client.send(`*1101\r\n$9\r\nSUBSCRIBE\r\n${names.join('')}`)
-  await client.expect('-ERR the names that a client listens to are limited to 1048576 bytes in all\r\n')
+  await client.expect(names.map((name, i) => `*3\r\n$9\r\nsubscribe\r\n${name}:${i + 1}\r\n`).join(''))
 })
 
 test('a pattern or a channel may be at most twice as long as a key', async () => {

@@ -20,11 +20,6 @@ import { checkChannel, patternArgument } from '../arguments/name-argument.ts'
 import { ALL_KEYS, helpRow, NO_KEY, ONE_KEY, replyWhen, replyWithResult } from '../builders.ts'
 import type { Call, CommandRow } from '../command.ts'
 
-/**
- * The limit for the total bytes of all channel names and patterns that one client is subscribed to.
- */
-const MAX_NAME_BYTES = 1024 * 1024
-const NAME_OVERHEAD_BYTES = 64
 
 /**
  * The operations that differ between the three kinds of subscriptions: channels, shard channels and
@@ -270,10 +265,6 @@ export function unsubscribeAll(session: Session): void {
 function subscribe(call: Call, word: string, kind: Kind): void {
   const { args, session, cache } = call
   for (let i = 1; i < args.count; i++) kind.check(args, i, cache.limits)
-  let bytes = session.subscribedBytes + session.subscriptions * NAME_OVERHEAD_BYTES
-  for (let i = 1; i < args.count; i++) bytes += args.length(i) + NAME_OVERHEAD_BYTES
-  if (bytes > MAX_NAME_BYTES)
-    throw new ReplyError(`ERR the names that a client listens to are limited to ${MAX_NAME_BYTES} bytes in all`)
   const names = kind.names(session)
   const confirmations: [name: string, subscriptions: number][] = []
   for (let i = 1; i < args.count; i++) {
