@@ -154,7 +154,7 @@ class Pattern {
 
   matches(bytes: Bytes, start: number, end: number): boolean {
     return this.#prefix === null
-      ? matchesGlob(this.#bytes, bytes, start, end)
+      ? matchesGlob(this.#bytes, bytes, start, end) === true
       : startsWith(bytes, start, end, this.#prefix)
   }
 

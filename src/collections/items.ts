@@ -84,16 +84,20 @@ export function removeItems(call: Call): null {
  * and optionally a pattern for the keys. Sets `call.count` to the next cursor, or to 0 at the end.
  * See `Sequence.scan`.
  */
-export function scanItems(call: Call): null {
+export function scanItems(call: Call): ErrorCode | null {
   const { args, collection, results } = call
   const { buffer, isLarge, items, kind } = collection
   const parts = args.integer()
   const cursor = args.integer()
   const count = args.integer()
   const pattern = args.hasMore ? args.bytes() : null
+  let error: ErrorCode | null = null
   const visit = ({ at, itemBytes, keyStart, keyEnd }: Sequence): void => {
+    if (error !== null) return
     const extraSteps = MATCH_STEPS_PER_BYTE * (keyEnd - keyStart)
-    if (pattern !== null && !matchesGlob(pattern, buffer, keyStart, keyEnd, false, extraSteps)) return
+    const matches = pattern === null || matchesGlob(pattern, buffer, keyStart, keyEnd, false, extraSteps)
+    if (matches === null) error = 'PATTERN_TOO_COSTLY'
+    if (!matches) return
     results.raw(
       buffer,
       (parts & ItemPart.Keys) === 0 ? keyEnd : at,
@@ -104,7 +108,7 @@ export function scanItems(call: Call): null {
     isLarge && kind === ValueKind.SortedSet
       ? scanElements(collection, cursor, count, visit)
       : items.scan(cursor, count, () => visit(items))
-  return null
+  return error
 }
 
 /**

@@ -5,7 +5,7 @@
  * Backtracking returns only to the last `*`, because making an earlier `*` match more text never
  * helps. So a match takes at most O(pattern x text) steps, whereas the recursive matcher of Redis
  * can take exponentially many (`a*a*a*a*b`). The number of steps is also limited, and a match that
- * needs more fails. Each byte that a `*` consumes costs a step, unless the `*` ends the pattern. On
+ * needs more has no result. Each byte that a `*` consumes costs a step, unless the `*` ends the pattern. On
  * a 1 KiB text, a pattern of about 70 bytes can reach the limit by backtracking. Callers limit the
  * length of patterns.
  */
@@ -24,7 +24,7 @@ const DASH = 0x2d
 
 /**
  * Whether the pattern matches all of `text[start, end)` within `MAX_STEPS` + `extraSteps`.
- * O(pattern x text). Allocates nothing.
+ * Returns `null` if that takes more steps. O(pattern x text). Allocates nothing.
  */
 export function matchesGlob(
   pattern: Bytes,
@@ -33,7 +33,7 @@ export function matchesGlob(
   end: number = text.length,
   ignoreCase: boolean = false,
   extraSteps: number = 0,
-): boolean {
+): boolean | null {
   let p = 0
   let t = start
   let starAt = -1
@@ -59,7 +59,7 @@ export function matchesGlob(
     p = starAt + 1
     t = ++retryAt
   }
-  return false
+  return null
 }
 
 /** Whether the element at `p` matches `byte`. The element must not be `*`. */

@@ -68,10 +68,10 @@ test('backtracking returns only to the last star, so many stars cost little', ()
   assert.ok(reads <= 20_000, `${reads} reads`)
 })
 
-test('a match that takes more than 65,536 steps counts as none', () => {
+test('a match that takes more than 65,536 steps has no result', () => {
   const costly = Buffer.from(`*${'a'.repeat(500)}b*`)
   assert.ok(matchesGlob(costly, Buffer.from(`${'a'.repeat(600)}bc`)))
-  assert.not(matchesGlob(costly, Buffer.from(`${'a'.repeat(1000)}bc`)))
+  assert.is(matchesGlob(costly, Buffer.from(`${'a'.repeat(1000)}bc`)), null)
   const classes = Buffer.from(`*${`[${'x'.repeat(90)}a]`.repeat(10)}b*`)
   assert.ok(matchesGlob(classes, Buffer.from(`${'a'.repeat(20)}bc`)))
   assert.not(matchesGlob(classes, Buffer.from(`${'a'.repeat(1000)}bc`)))

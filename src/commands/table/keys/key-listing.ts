@@ -20,7 +20,8 @@ const LINE_END = Buffer.from('\r\n', 'latin1')
 
 interface KeyWalkOptions {
   readonly query: ScanQuery
-  readonly matches: (entry: Entry) => boolean
+  /** Returns `null` if a pattern is too costly to decide. That ends the listing. */
+  readonly matches: (entry: Entry) => boolean | null
   readonly maxKeys: number
   readonly maxBytes: number
 }
@@ -33,6 +34,8 @@ class KeyList {
   count = 0
   /** True if the listing stopped at a limit, and more keys match. */
   more = false
+  /** True if the listing stopped because `matches` returned `null`. */
+  isUndecided = false
 
   /** If `values` is true, each key in the list is followed by its value. */
   constructor(values: boolean) {
@@ -86,7 +89,10 @@ function gatherer(
 ): (entry: Entry) => boolean {
   const mayRead = readableBy(user)
   return (entry) => {
-    if (!matches(entry) || !mayRead(entry)) return true
+    const isMatch = matches(entry)
+    if (isMatch === false || !mayRead(entry)) return true
+    keys.isUndecided = isMatch === null
+    if (keys.isUndecided) return false
     keys.more = keys.count >= maxKeys || keys.bytes >= maxBytes
     if (!keys.more) keys.add(entry)
     return !keys.more
@@ -138,7 +144,7 @@ export function listKeys(
         return
       }
       forEachInSlices(clock, page.entries, gather, () => {
-        if (keys.more || page.done) end(null)
+        if (keys.more || keys.isUndecided || page.done) end(null)
         else clock.soon(next)
       })
     })

@@ -8,7 +8,7 @@ import { NO_BYTES } from '../../../lib/bytes.ts'
 import { matchesGlob } from '../../../lib/glob.ts'
 import { forEachInSlices } from '../../../lib/time-slice.ts'
 import type { Entry } from '../../../model/entry.ts'
-import { type Done, mapDone } from '../../../model/errors.ts'
+import { type Done, ERRORS, mapDone } from '../../../model/errors.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import { patternArgument } from '../arguments/name-argument.ts'
 import { type ScanOptions, scanOptions } from '../arguments/scan-options.ts'
@@ -21,6 +21,7 @@ import { typeName } from './type-name.ts'
 const MAX_KEYS_BYTES = 16 * 1024 * 1024
 
 const TOO_MANY_KEYS = 'ERR KEYS answers at most 16 MiB of keys; SCAN and SEARCH answer them page by page'
+const TOO_COSTLY = `ERR ${ERRORS.PATTERN_TOO_COSTLY.meaning}`
 
 /**
  * If the user may not read a random key, RANDOMKEY draws at most this many further keys. After
@@ -69,6 +70,7 @@ function runKeys(call: Call): void {
     (error, keys) => {
       if (error !== null) return finishWithError(later, error)
       if (keys.more) later.reply.error(TOO_MANY_KEYS)
+      else if (keys.isUndecided) later.reply.error(TOO_COSTLY)
       else keys.write(later.reply)
       later.finish()
     },
@@ -85,7 +87,7 @@ function keyScanOptions(args: Call['args'], { maxKeyBytes }: Limits): ScanOption
   return { ...options, type }
 }
 
-function matcherOf(pattern: Buffer | null, type: string | null): (entry: Entry) => boolean {
+function matcherOf(pattern: Buffer | null, type: string | null): (entry: Entry) => boolean | null {
   return ({ key, keyStart, keyEnd, kind }) =>
     (type === null || type === typeName(kind)) && (pattern === null || matchesGlob(pattern, key, keyStart, keyEnd))
 }
@@ -104,6 +106,7 @@ function localKeys(call: LocalCall, pattern: Buffer | null, type: string | null)
     maxBytes: MAX_KEYS_BYTES,
   })
   if (keys.more) throw new ReplyError(TOO_MANY_KEYS)
+  if (keys.isUndecided) throw new ReplyError(TOO_COSTLY)
   return () => keys.write(call.reply)
 }
 
@@ -142,11 +145,18 @@ function runScan(call: Call): void {
     const { entries, cursor: next } = page
     const found: Entry[] = []
     const mayRead = readableBy(call.session.user)
+    let isUndecided = false
     const judge = (entry: Entry): boolean => {
-      if (matches(entry) && mayRead(entry)) found.push(entry)
-      return true
+      const isMatch = mayRead(entry) && matches(entry)
+      if (isMatch) found.push(entry)
+      isUndecided = isMatch === null
+      return !isUndecided
     }
     forEachInSlices(call.session.clock, entries, judge, () => {
+      if (isUndecided) {
+        later.reply.error(TOO_COSTLY)
+        return later.finish()
+      }
       later.reply.array(2)
       later.reply.text(String(next))
       later.reply.array(found.length)
