@@ -103,6 +103,13 @@
   annotations:
     summary: A member refuses connections.
     description: "{{ $labels.pod }} has as many {{ $labels.protocol }} connections as maxClients or its memory allows. It refuses {{ $value | humanize }} connections a second."
+- alert: JackdawCollectionNearLimit
+  expr: sum by (pod) (rate(jackdaw_collection_near_limit_writes_total{<selector>}[15m])) > 0
+  for: 1m
+  labels: { severity: warning }
+  annotations:
+    summary: A collection is above 80 % of its size limit.
+    description: "Clients write to a list, set, hash, sorted set or stream at {{ $labels.pod }} that is near the limit of 48 MiB. At the limit, additions are refused."
 - alert: JackdawMemoryNearLimit
   expr: max by (pod) (jackdaw_process_resident_memory_bytes{<selector>}) > 0.92 * max by (pod) (jackdaw_container_memory_limit_bytes{<selector>})
   for: 10m

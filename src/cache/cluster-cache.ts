@@ -349,7 +349,7 @@ export class ClusterCache {
   }
 
   stats(): CacheStats {
-    return { ...this.#counters }
+    return { ...this.#counters, nearLimitWritesTotal: this.#operations.nearLimitWritesTotal }
   }
 
   /** The requests of this member's clients, and those in the batches of other members. */

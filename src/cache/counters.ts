@@ -4,7 +4,7 @@
  */
 import { Op, type Outcome } from './operation.ts'
 
-export type CacheStats = Readonly<Omit<Counters, 'count' | 'countHit'>>
+export type CacheStats = Readonly<Omit<Counters, 'count' | 'countHit'> & { nearLimitWritesTotal: number }>
 
 export class Counters {
   getsTotal = 0

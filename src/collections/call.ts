@@ -27,6 +27,11 @@ export const MAX_RESULT_BYTES = 48 * 1024 * 1024
  */
 const MAX_POPPED_BYTES = 60 * 1024 * 1024
 /**
+ * The last bytes of a stream are kept for draining it: for new groups and consumers, and for the
+ * reads of groups with few pending entries.
+ */
+const DRAIN_RESERVE_BYTES = 256 * 1024
+/**
  * The most bytes by which a string is longer in a RESP reply than in `Call.results`, because of the
  * RESP framing.
  */
@@ -71,6 +76,8 @@ export class Call {
    * executed it. No client gets the results of a replay.
    */
   protected isRepeated = false
+  /** The uncompressed size of a stream's entries before XADD, which has a limit of its own. */
+  plainBytes = 0
   /** Whether the client's connection has memory for a reply of this size. */
   mayReturn: (bytes: number) => boolean = () => true
   /** A scratch buffer in which commands encode new items. */
@@ -93,6 +100,17 @@ export class Call {
   isTooLongToPop(frameBytes: number): boolean {
     const bytes = this.results.length + frameBytes
     return !this.isRepeated && (bytes > MAX_POPPED_BYTES || !this.mayReturn(bytes))
+  }
+
+  /** The size of the collection as it counts against the limit. */
+  get sizeBytes(): number {
+    const { collection } = this
+    return Math.max(this.plainBytes, collection.isLarge ? collection.packedBytes : collection.used)
+  }
+
+  /** Whether a stream that grows by `bytes` would use `DRAIN_RESERVE_BYTES`. */
+  needsDrainReserve(bytes: number): boolean {
+    return !this.isRepeated && bytes > 0 && bytes + DRAIN_RESERVE_BYTES > this.collection.bytesToLimit
   }
 }
 

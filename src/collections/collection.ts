@@ -202,6 +202,11 @@ export class Collection extends Leaves {
     return packed + this.#entryBytesFor(items) <= size && this.#sizeFor(packed, SIZE.least) <= size
   }
 
+  /** The bytes by which the items may still grow until the collection is full. */
+  get bytesToLimit(): number {
+    return FULL_BYTES - (this.isLarge ? this.packedBytes : this.used)
+  }
+
   /**
    * Makes space for a command's changes, and must be called before the first change. `items` is the
    * number of items that the command may add, move or make longer, because each of them can split a

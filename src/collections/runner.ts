@@ -56,6 +56,7 @@ export class CommandRunner extends Call {
     this.args.over(command, start + 1, end)
     this.results.reset()
     this.count = 0
+    this.plainBytes = 0
     this.changed = false
     this.event = row.event ?? EventCode.PlainSet
     this.effect = null

@@ -134,7 +134,7 @@ export const ERRORS = {
     'ERR',
     GRPC_INVALID_ARGUMENT,
     'no',
-    'The collection would be over the limit of 48 MiB.',
+    'The collection would be over the limit of 48 MiB. Remove items or split the key. For a stream, use XTRIM and XACK.',
   ),
   PATTERN_TOO_COSTLY: row(400, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'The pattern needs too many comparisons for a long key or item. Use a simpler pattern.'),
   BODY_TOO_LARGE: row(413, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'The request body is larger than `maxBodyBytes`.'),
@@ -287,6 +287,12 @@ export function mapDone<A, B>(done: Done<B>, convert: (value: A) => B): Done<A> 
 /** Returns the form of an error code that HTTP bodies use, such as `key_not_found`. */
 export function publicCode(code: ErrorCode): string {
   return code.toLowerCase()
+}
+
+/** Returns the error of a failed operation. `length` is that of its outcome. */
+export function failureOf(code: ErrorCode, length: number): CacheError {
+  const size = code === 'COLLECTION_TOO_LARGE' ? `The key has ${(length / 2 ** 20).toFixed(1)} MiB. ` : ''
+  return new CacheError(code, size + ERRORS[code].meaning)
 }
 
 function row(http: number, resp: string, grpc: number, touched: 'no' | 'maybe' | 'yes', meaning: string): ErrorRow {

@@ -6,7 +6,7 @@
  * acknowledgement does not arrive in time, the write stays, and the error says so.
  */
 
-import { CacheError, type Done, ERRORS, type ErrorCode } from '../../model/errors.ts'
+import { CacheError, type Done, ERRORS, type ErrorCode, failureOf } from '../../model/errors.ts'
 import type { Timing } from '../../model/timing.ts'
 import { AckMode, copyOutcome, type OnOutcome, Op, type Operation, type Outcome, operationRow } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
@@ -199,6 +199,7 @@ export function strongestAck(list: readonly Operation[]): AckMode {
 export function reportOutcome(outcome: Outcome, done: Done<Outcome>): void {
   if (outcome.error === null) done(null, outcome)
   else if (outcome.error === 'RESPONSE_TOO_LARGE') done(new NoRoomError(outcome.length), null)
+  else if (outcome.error === 'COLLECTION_TOO_LARGE') done(failureOf(outcome.error, outcome.length), null)
   else done(unchangedError(outcome.error), null)
 }
 

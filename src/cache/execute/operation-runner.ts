@@ -45,6 +45,8 @@ import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../response-room.ts'
 import { LeaseEntries, needsRefresh } from '../stampede-leases.ts'
 import { conditionHolds, KeyState } from './key-state.ts'
 
+const NEAR_LIMIT_BYTES = 0.8 * MAX_COLLECTION_BYTES
+
 /**
  * The source of the entries that operations read: normally the store, and `LockedEntries` in a
  * cross-slot transaction.
@@ -107,6 +109,8 @@ const patch = new PatchWriter()
 const registers = new HyperLogLog()
 
 export class OperationRunner {
+  /** The writes to collections above `NEAR_LIMIT_BYTES`, and those refused at the limit. */
+  nearLimitWritesTotal = 0
   readonly #store: Entries
   readonly #ownership: Writes
   readonly #hybrid: HybridClock
@@ -552,6 +556,8 @@ export class OperationRunner {
     this.#running = operation
     const error = commands.run(value, valueStart, valueEnd, state.live ? found : null)
     this.#running = null
+    if (error === 'COLLECTION_TOO_LARGE') this.#result.length = commands.sizeBytes
+    if (error === 'COLLECTION_TOO_LARGE' || (error === null && commands.changed && commands.sizeBytes > NEAR_LIMIT_BYTES)) this.nearLimitWritesTotal++
     // If a pop failed because no response memory was available, `#mayReturn` has already set
     // `RESPONSE_TOO_LARGE`. Do not overwrite that error.
     if (error !== null) return this.#result.error === null ? this.#fail(error) : this.#result

@@ -4,6 +4,7 @@
  * memory for its changes, or if its reply would be too long.
  */
 import type { ErrorCode } from '../../model/errors.ts'
+import { NoRoomError } from '../collection.ts'
 import { EventCode } from '../../model/key-event.ts'
 import { type Call, MAX_RESULT_BYTES, STRING_FRAME_BYTES } from '../call.ts'
 import { StringReader, writeString } from '../item-encoding.ts'
@@ -12,6 +13,8 @@ import type { Stream } from './stream.ts'
 
 /** The most bytes that RESP framing adds to a stream entry, apart from its fields. */
 const ENTRY_FRAME_BYTES = 48
+/** A group may have this many pending entries even in a stream that is full. */
+const FEW_PENDING = 100
 
 const strings = new StringReader()
 
@@ -135,12 +138,14 @@ export class Deliveries {
   #edit(): void {
     const reader = this.#reader
     let items = reader?.found === null ? 2 : 0
-    let bytes = reader?.found === null ? bytesForName(reader.name) : 0
+    let added = 0
     for (const { before, after } of this.#changes.values()) {
       if (after === null || after.consumer === before?.consumer) continue
       items += before === null ? 2 : 1
-      if (before === null) bytes += PENDING_BYTES
+      if (before === null) added++
     }
-    this.#call.collection.edit(items, bytes)
+    const bytes = added * PENDING_BYTES
+    if (this.#group.pending + added > FEW_PENDING && this.#call.needsDrainReserve(bytes)) throw NoRoomError.IN_COLLECTION
+    this.#call.collection.edit(items, bytes + (reader?.found === null ? bytesForName(reader.name) : 0))
   }
 }

@@ -154,12 +154,13 @@ function add(call: Call): ErrorCode | null {
   const isKept = trimmed === removed
   let bytes = (isKept ? mostBytesOf(fields.length) : 0) + (collection.length === 0 ? HEAD_BYTES : 0)
   let plainBytes = stream.plainBytes + (isKept ? plainBytesOf(fields) : 0)
-  if (removed > 0 && (plainBytes > MAX_PLAIN_BYTES || !collection.hasRoom(1, bytes))) {
+  if (removed > 0 && (plainBytes > MAX_PLAIN_BYTES || call.needsDrainReserve(bytes) || !collection.hasRoom(1, bytes))) {
     const freed = stream.sizeOfFirst(removed)
     bytes -= freed.bytes
     plainBytes -= freed.plainBytes
   }
-  if (plainBytes > MAX_PLAIN_BYTES) return 'COLLECTION_TOO_LARGE'
+  call.plainBytes = stream.plainBytes
+  if (plainBytes > MAX_PLAIN_BYTES || call.needsDrainReserve(bytes)) return 'COLLECTION_TOO_LARGE'
   if (stream.groups > 0 && removed === 0 && collection.isLarge) bytes += Math.floor(collection.content * PENDING_SHARE)
   collection.edit(collection.length === 0 ? 2 : 1, bytes)
   stream.removeFirst(removed)

@@ -14,7 +14,7 @@ import { AckMode, Condition, copyOutcome, Op, Operation, operationRow } from '..
 import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
-import { CacheError, type Done, ERRORS } from '../../model/errors.ts'
+import { CacheError, type Done, failureOf } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
 import { DATABASES, storedKey } from '../../model/stored-key.ts'
 import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
@@ -293,7 +293,7 @@ export function executeCommand(
       args,
       (operation) => {
         const outcome = execute(operation)
-        if (outcome.error !== null) throw new CacheError(outcome.error, ERRORS[outcome.error].meaning)
+        if (outcome.error !== null) throw failureOf(outcome.error, outcome.length)
         return outcome
       },
       reply,
@@ -304,7 +304,7 @@ export function executeCommand(
     action.prepare(args, operation)
     const outcome = execute(operation)
     if (outcome.error !== null)
-      reply.error(errorText(new CacheError(outcome.error, ERRORS[outcome.error].meaning), operation.code))
+      reply.error(errorText(failureOf(outcome.error, outcome.length), operation.code))
     else action.writeReply(reply, outcome, args, action.needsTime === true ? (outcome.nowMs ?? cache.nowMs) : 0)
   } else if (action.kind === 'many') {
     const operations = action.prepare(args, cache.limits)

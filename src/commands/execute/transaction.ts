@@ -22,7 +22,7 @@ import type { Clock } from '../../lib/clock.ts'
 import { garbage } from '../../lib/garbage.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
 import type { Entry } from '../../model/entry.ts'
-import { CacheError, ERRORS } from '../../model/errors.ts'
+import { CacheError, failureOf } from '../../model/errors.ts'
 import { isSharded, slotOf } from '../../model/slot.ts'
 import { beginEach, executeBySlot, worstOf } from '../../requests/parallel-operations.ts'
 import type { Arguments } from '../arguments.ts'
@@ -387,7 +387,7 @@ export class TransactionExecutor {
     } else if (action.kind === 'one') {
       const outcome = outcomes[from] as SavedOutcome
       if (outcome.error !== null) {
-        const failure = new CacheError(outcome.error, ERRORS[outcome.error].meaning)
+        const failure = failureOf(outcome.error, outcome.length)
         this.#reply.error(errorText(failure, (operations[from] as Operation).code))
       } else {
         action.writeReply(this.#reply, outcome, unitCommand.args, action.needsTime === true ? this.#cache.nowMs : 0)

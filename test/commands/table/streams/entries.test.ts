@@ -16,8 +16,26 @@ test('an entry that would bring a stream over 48 MiB is refused with this limit,
   const speaker = new Speaker({ maxMemoryBytes: 256 * 2 ** 20, limits: { maxKeyBytes: 1024, maxValueBytes: 2 ** 25 } })
   const value = 'x'.repeat(25 * 2 ** 20)
   speaker.say('XADD', 's', 1, 'a', value)
-  assert.is(speaker.say('XADD', 's', 2, 'a', value), '-ERR The collection would be over the limit of 48 MiB.\r\n')
+  assert.match(speaker.say('XADD', 's', 2, 'a', value), /^-ERR The key has 25.0 MiB.*limit of 48 MiB.*XTRIM/)
   assert.is(speaker.say('XADD', 's', 2, 'a', 'b'), '$3\r\n2-0\r\n')
+})
+
+test('a stream that pending entries have filled is counted as near its limit, and new consumers can drain it', () => {
+  const speaker = new Speaker({ maxMemoryBytes: 256 * 2 ** 20, limits: { maxKeyBytes: 1024, maxValueBytes: 2 ** 25 } })
+  for (const id of [1, 2]) {
+    speaker.say('XADD', 's', id, 'a', 'x'.repeat(24_000_000))
+    assert.is(speaker.local.stats().nearLimitWritesTotal, id - 1)
+  }
+  for (let id = 3; id < 2000; id++) speaker.say('XADD', 's', id, 'a', 'b')
+  const read = (group: string): string => speaker.say('XREADGROUP', 'GROUP', group, 'c', 'STREAMS', 's', '>')
+  for (let i = 0, reply = ''; !reply.startsWith('-'); i++) {
+    speaker.say('XGROUP', 'CREATE', 's', `g${i}`, 2)
+    do reply = read(`g${i}`)
+    while (reply.startsWith('*1'))
+  }
+  assert.match(speaker.say('XAUTOCLAIM', 's', 'g0', 'new'.repeat(50), 0, 0, 'COUNT', 1), '3-0')
+  speaker.say('XGROUP', 'CREATE', 's', 'new', 2)
+  assert.match(read('new'), '3-0')
 })
 
 test('XREAD stops reading at the limit of a result, however often it names a stream', () => {
