@@ -5,9 +5,9 @@
  * Backtracking returns only to the last `*`, because making an earlier `*` match more text never
  * helps. So a match takes at most O(pattern x text) steps, whereas the recursive matcher of Redis
  * can take exponentially many (`a*a*a*a*b`). The number of steps is also limited, and a match that
- * needs more has no result. Each byte that a `*` consumes costs a step, unless the `*` ends the pattern. On
- * a 1 KiB text, a pattern of about 70 bytes can reach the limit by backtracking. Callers limit the
- * length of patterns.
+ * needs more has no result. Each byte that a `*` consumes costs a step, unless the `*` ends the
+ * pattern. On a 1 KiB text, a pattern of about 70 bytes can reach the limit by backtracking.
+ * Callers limit the length of patterns.
  */
 import type { Bytes } from './bytes.ts'
 

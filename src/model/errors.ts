@@ -136,7 +136,13 @@ export const ERRORS = {
     'no',
     'The collection would be over the limit of 48 MiB. Remove items or split the key. For a stream, use XTRIM and XACK.',
   ),
-  PATTERN_TOO_COSTLY: row(400, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'The pattern needs too many comparisons for a long key or item. Use a simpler pattern.'),
+  PATTERN_TOO_COSTLY: row(
+    400,
+    'ERR',
+    GRPC_INVALID_ARGUMENT,
+    'no',
+    'The pattern needs too many comparisons for a long key or item. Use a simpler pattern.',
+  ),
   BODY_TOO_LARGE: row(413, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'The request body is larger than `maxBodyBytes`.'),
   MEDIA_TYPE_UNSUPPORTED: row(415, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'The route does not accept this content type.'),
   REQUEST_TIMEOUT: row(

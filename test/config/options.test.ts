@@ -209,14 +209,14 @@ test('the largest value follows the store, as far as the given options allow', (
   assert.is(valueMib('--max-input-bytes', '32MiB'), 11)
 })
 
-test("the container's memory decides about the store, the input and the connections", () => {
+test("the container's memory decides about the store and the input, but not about maxClients", () => {
   const limits = (mib: number): number[] => {
     const { maxMemoryBytes, maxInputBytes, maxClients } = read([], {}, { memoryLimitBytes: mib * 2 ** 20 })
     return [Math.floor(maxMemoryBytes / 2 ** 20), Math.floor(maxInputBytes / 2 ** 20), maxClients]
   }
-  assert.equal(limits(256), [64, 32, 512])
-  assert.equal(limits(768), [372, 44, 1536])
-  assert.equal(limits(4096), [3201, 128, 8192])
+  assert.equal(limits(256), [64, 32, 10_000])
+  assert.equal(limits(768), [372, 44, 10_000])
+  assert.equal(limits(4096), [3201, 128, 10_000])
   assert.is(read(['--max-memory-bytes', '10GiB'], {}, { memoryLimitBytes: 10 * GIB }).maxMemoryBytes, 10 * GIB)
 })
 

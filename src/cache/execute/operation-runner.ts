@@ -557,7 +557,11 @@ export class OperationRunner {
     const error = commands.run(value, valueStart, valueEnd, state.live ? found : null)
     this.#running = null
     if (error === 'COLLECTION_TOO_LARGE') this.#result.length = commands.sizeBytes
-    if (error === 'COLLECTION_TOO_LARGE' || (error === null && commands.changed && commands.sizeBytes > NEAR_LIMIT_BYTES)) this.nearLimitWritesTotal++
+    if (
+      error === 'COLLECTION_TOO_LARGE' ||
+      (error === null && commands.changed && commands.sizeBytes > NEAR_LIMIT_BYTES)
+    )
+      this.nearLimitWritesTotal++
     // If a pop failed because no response memory was available, `#mayReturn` has already set
     // `RESPONSE_TOO_LARGE`. Do not overwrite that error.
     if (error !== null) return this.#result.error === null ? this.#fail(error) : this.#result

@@ -4,9 +4,9 @@
  * memory for its changes, or if its reply would be too long.
  */
 import type { ErrorCode } from '../../model/errors.ts'
-import { NoRoomError } from '../collection.ts'
 import { EventCode } from '../../model/key-event.ts'
 import { type Call, MAX_RESULT_BYTES, STRING_FRAME_BYTES } from '../call.ts'
+import { NoRoomError } from '../collection.ts'
 import { StringReader, writeString } from '../item-encoding.ts'
 import { bytesForName, type Consumer, type Group, Groups, PENDING_BYTES, type Pending } from './groups.ts'
 import type { Stream } from './stream.ts'
@@ -145,7 +145,8 @@ export class Deliveries {
       if (before === null) added++
     }
     const bytes = added * PENDING_BYTES
-    if (this.#group.pending + added > FEW_PENDING && this.#call.needsDrainReserve(bytes)) throw NoRoomError.IN_COLLECTION
+    if (this.#group.pending + added > FEW_PENDING && this.#call.needsDrainReserve(bytes))
+      throw NoRoomError.IN_COLLECTION
     this.#call.collection.edit(items, bytes + (reader?.found === null ? bytesForName(reader.name) : 0))
   }
 }

@@ -303,8 +303,7 @@ export function executeCommand(
     const operation = new Operation()
     action.prepare(args, operation)
     const outcome = execute(operation)
-    if (outcome.error !== null)
-      reply.error(errorText(failureOf(outcome.error, outcome.length), operation.code))
+    if (outcome.error !== null) reply.error(errorText(failureOf(outcome.error, outcome.length), operation.code))
     else action.writeReply(reply, outcome, args, action.needsTime === true ? (outcome.nowMs ?? cache.nowMs) : 0)
   } else if (action.kind === 'many') {
     const operations = action.prepare(args, cache.limits)

@@ -109,7 +109,10 @@ export class ScriptCache {
 
   /** Whether SCRIPT LOAD has memory for this script, or has already stored it. */
   hasRoom(body: Buffer): boolean {
-    return this.#loadedBytes + sizeOf(body) <= this.#maxBytes * LOADED_SHARE || this.#scripts.get(hash('sha1', body))?.loaded === true
+    return (
+      this.#loadedBytes + sizeOf(body) <= this.#maxBytes * LOADED_SHARE ||
+      this.#scripts.get(hash('sha1', body))?.loaded === true
+    )
   }
 
   /**

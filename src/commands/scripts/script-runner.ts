@@ -209,7 +209,8 @@ export class ScriptRunner implements Scripts {
     const { scripts } = this.#options
     const { sha } = this.#compiled(body, session)
     if (!scripts.hasRoom(body)) {
-      if (scripts.refusals++ === 0) this.#options.logger.warn({ scripts: scripts.count }, 'refusing SCRIPT LOAD: the memory for scripts is full')
+      if (scripts.refusals++ === 0)
+        this.#options.logger.warn({ scripts: scripts.count }, 'refusing SCRIPT LOAD: the memory for scripts is full')
       throw new ReplyError('ERR there is no room for a further script: SCRIPT FLUSH removes all')
     }
     scripts.load(body, () => done(sha))

@@ -273,7 +273,11 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
     'Other operations on keys requested by clients of this member, such as increments, renames and changes of the time to live.',
     ({ cache }) => cache.otherOperationsTotal,
   )
-  counter('collection_near_limit_writes_total', 'Writes at this primary to collections above 80 % of their limit of 48 MiB, including refused ones.', ({ cache }) => cache.nearLimitWritesTotal)
+  counter(
+    'collection_near_limit_writes_total',
+    'Writes at this primary to collections above 80 % of their limit of 48 MiB, including refused ones.',
+    ({ cache }) => cache.nearLimitWritesTotal,
+  )
   counter(
     'transactions_total',
     'Transactions requested by clients of this member.',

@@ -472,7 +472,10 @@ test('a pattern that is too costly for a key or an item is an error, not a misma
   const name = `${'a'.repeat(1000)}b`
   await client.ask(`SADD s ${name}\nSET ${name} v`, ':1\r\n+OK\r\n')
   for (const command of ['SSCAN s 0 MATCH', 'SCAN 0 COUNT 1000 MATCH', 'KEYS'])
-    await client.ask(`${command} *${'a'.repeat(500)}b*`, '-ERR The pattern needs too many comparisons for a long key or item. Use a simpler pattern.\r\n')
+    await client.ask(
+      `${command} *${'a'.repeat(500)}b*`,
+      '-ERR The pattern needs too many comparisons for a long key or item. Use a simpler pattern.\r\n',
+    )
 })
 
 test.run()

@@ -20,7 +20,6 @@ import { checkChannel, patternArgument } from '../arguments/name-argument.ts'
 import { ALL_KEYS, helpRow, NO_KEY, ONE_KEY, replyWhen, replyWithResult } from '../builders.ts'
 import type { Call, CommandRow } from '../command.ts'
 
-
 /**
  * The operations that differ between the three kinds of subscriptions: channels, shard channels and
  * patterns.

@@ -28,11 +28,12 @@ test('a stream that pending entries have filled is counted as near its limit, an
   }
   for (let id = 3; id < 2000; id++) speaker.say('XADD', 's', id, 'a', 'b')
   const read = (group: string): string => speaker.say('XREADGROUP', 'GROUP', group, 'c', 'STREAMS', 's', '>')
-  for (let i = 0, reply = ''; !reply.startsWith('-'); i++) {
-    speaker.say('XGROUP', 'CREATE', 's', `g${i}`, 2)
-    do reply = read(`g${i}`)
-    while (reply.startsWith('*1'))
-  }
+  assert.throws(() => {
+    for (let i = 0; i < 100; i++) {
+      speaker.say('XGROUP', 'CREATE', 's', `g${i}`, 2)
+      while (read(`g${i}`).startsWith('*1'));
+    }
+  }, /limit of 48 MiB/)
   assert.match(speaker.say('XAUTOCLAIM', 's', 'g0', 'new'.repeat(50), 0, 0, 'COUNT', 1), '3-0')
   speaker.say('XGROUP', 'CREATE', 's', 'new', 2)
   assert.match(read('new'), '3-0')
