@@ -22,6 +22,7 @@ import { NoRoomError } from '../../src/cache/response-room.ts'
 import { Arguments, argumentsOf } from '../../src/commands/arguments.ts'
 import * as atomic from '../../src/commands/execute/atomic-commands.ts'
 import { encodeRequest as encodeScript } from '../../src/commands/scripts/script-runner.ts'
+import { ReadKeys, splitReadKeys } from '../../src/commands/session/read-keys.ts'
 import { CallKind } from '../../src/generated/peer.ts'
 import { ByteReader, ByteWriter } from '../../src/lib/bytes.ts'
 import { SILENT } from '../../src/lib/logger.ts'
@@ -453,6 +454,14 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
     encode: () => atomic.encodeResult([text('+OK')]),
     decode: (bytes) => atomic.decodeResult(bytes, 1),
   },
+  'function: reply of a script with the keys that it has read': {
+    encode: () => {
+      const keys = new ReadKeys()
+      keys.remember('key')
+      return keys.prependTo(text('+OK'))
+    },
+    decode: splitReadKeys,
+  },
   'function: script': {
     encode: () =>
       encodeScript(
@@ -463,6 +472,7 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
           args: [text('argument')],
           protocol: 3,
         },
+        true,
         true,
       ),
   },

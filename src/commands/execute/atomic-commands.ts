@@ -149,6 +149,7 @@ export class AtomicCommands {
       encode: () => encodeCall(call),
       onResult: (received) => {
         result = decodeResult(received, commands.length)
+        if (typeof result !== 'number') result = result.map((one, i) => commands[i]?.script?.received(one) ?? one)
       },
       done: (error) => {
         try {

@@ -347,10 +347,20 @@ export class Pipeline implements RequestOwner {
   }
 }
 
-/** Remembers the keys that a command reads, if the client tracks them. */
-export function rememberKeys({ tracking }: Session, { reads, row }: ResolvedCommand, args: Arguments): void {
-  if (tracking === null || !reads) return
-  for (let i = keyAfter(row, args, 0); i > 0; i = keyAfter(row, args, i)) tracking.remember(args.text(i, 'latin1'))
+/** Remembers the keys that a command reads or writes, if the client tracks its reads. */
+export function rememberKeys(
+  { tracking, readKeys }: Session,
+  { reads, writes, row }: ResolvedCommand,
+  args: Arguments,
+): void {
+  const reader = tracking ?? readKeys
+  if (reader === null) return
+  // No invalidation may wait for the reply of a command that can block without limit.
+  if (!reads && (!writes || row.flags.includes('blocking'))) return
+  for (let i = keyAfter(row, args, 0); i > 0; i = keyAfter(row, args, i)) {
+    if (reads) reader.remember(args.text(i, 'latin1'))
+    else tracking?.writes(args.text(i, 'latin1'))
+  }
 }
 
 /** Applies the settings of the client, such as CLIENT NO-TOUCH, to an operation. */

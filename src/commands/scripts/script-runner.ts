@@ -43,6 +43,7 @@ import { adaptTo, rememberKeys } from '../execute/pipeline.ts'
 import { TransactionExecutor } from '../execute/transaction.ts'
 import { ReplyError } from '../reply-error.ts'
 import { errorOf } from '../reply-writer.ts'
+import { ReadKeys, splitReadKeys } from '../session/read-keys.ts'
 import type { PreparedScript, ScriptCall, Scripts, ScriptUnit, Session } from '../session/session.ts'
 import { checkChannel } from '../table/arguments/name-argument.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand, UnknownCommandError } from '../table/command-table.ts'
@@ -181,12 +182,12 @@ export class ScriptRunner implements Scripts {
       if (request[0] === COMMANDS_REQUEST)
         return atomic.serve(new ByteReader(request, 1), cache.select(database), database, execute, this.#serve)
       try {
-        const { input, readOnly } = this.#decode(request, keys)
-        const session = options.session(input.user)
+        const { input, readOnly, session } = this.#decode(request, keys)
         session.select(database)
-        if (mayPause(input, database)) return this.#runExclusively(session, input, readOnly, execute)
+        if (mayPause(input, database))
+          return this.#runExclusively(session, input, readOnly, execute).then((reply) => resultOf(session, reply))
         const unit = { execute, database, spansSlots: false, time: { startedMs: null }, effects: [] }
-        return this.#runAtomically(session, input, readOnly, unit)
+        return resultOf(session, this.#runAtomically(session, input, readOnly, unit))
       } catch (error) {
         return this.#failure(error)
       }
@@ -330,7 +331,7 @@ export class ScriptRunner implements Scripts {
       },
       encode: script.encode,
       onResult: (result) => {
-        reply = result
+        reply = script.received(result)
       },
       done: (error) => {
         runEffects(effects, error)
@@ -351,11 +352,11 @@ export class ScriptRunner implements Scripts {
         if (unit.spansSlots) seeded ??= { ...input, seed: this.#options.engine.newSeed() }
         return this.#runAtomically(session, seeded ?? input, readOnly, unit, times)
       },
-      encode: () => {
-        // The script will run at another member, which does not report the keys that it reads. So
-        // register all declared keys for CLIENT TRACKING.
-        for (const key of input.keys) session.tracking?.remember(key.toString('latin1'))
-        return encodeRequest(input, readOnly)
+      encode: () => encodeRequest(input, readOnly, session.tracking?.isReading === true),
+      received: (result) => {
+        const { keys, reply } = splitReadKeys(result)
+        session.tracking?.rememberLate(keys)
+        return reply
       },
     }
   }
@@ -381,8 +382,8 @@ export class ScriptRunner implements Scripts {
   /** Runs a script of a transaction that another member has sent. */
   readonly #serve: ServeScript = (request, routedKeys, unit) => {
     try {
-      const { input, readOnly } = this.#decode(request, routedKeys)
-      return this.#runAtomically(this.#options.session(input.user), input, readOnly, unit)
+      const { input, readOnly, session } = this.#decode(request, routedKeys)
+      return resultOf(session, this.#runAtomically(session, input, readOnly, unit))
     } catch (error) {
       return this.#failure(error)
     }
@@ -392,7 +393,7 @@ export class ScriptRunner implements Scripts {
    * Decodes a script request that another member has built with `encodeRequest`. The request has
    * only the number of the script's keys; the keys themselves are at the start of `routedKeys`.
    */
-  #decode(request: Buffer, routedKeys: readonly Buffer[]): { input: ScriptInput; readOnly: boolean } {
+  #decode(request: Buffer, routedKeys: readonly Buffer[]): { input: ScriptInput; readOnly: boolean; session: Session } {
     const reader = new ByteReader(request)
     const readOnly = reader.u8() === 1
     const protocol = reader.u8() as Protocol
@@ -400,7 +401,10 @@ export class ScriptRunner implements Scripts {
     const script = this.#options.scripts.keep(reader.block())
     const args: Buffer[] = []
     for (let left = reader.u32(); left > 0; left--) args.push(reader.block())
-    return { input: { script, user: reader.text(), keys, args, protocol }, readOnly }
+    const user = reader.text()
+    const session = this.#options.session(user)
+    if (reader.u8() === 1) session.readKeys = new ReadKeys()
+    return { input: { script, user, keys, args, protocol }, readOnly, session }
   }
 
   #runExclusively(session: Session, input: ScriptInput, readOnly: boolean, execute: Execute): Promise<Buffer> {
@@ -534,7 +538,7 @@ export class ScriptRunner implements Scripts {
       if (command.row.flags.includes('noscript') || CHANGES_SESSION.has(command.name))
         throw new ReplyError('ERR This Redis command is not allowed from script')
       refuseDenied(session, command, args)
-      rememberKeys(session, command, args)
+      if (command.reads) rememberKeys(session, command, args)
       if (readOnly && (command.writes || command.publishes))
         throw new ReplyError('ERR Write commands are not allowed from read-only scripts.')
       if (action.kind === 'direct' || action.kind === 'container') {
@@ -676,7 +680,11 @@ function mayUseKeys({ mayUse }: Atomic, command: ResolvedCommand, args: Argument
   return true
 }
 
-export function encodeRequest({ script, user, keys, args, protocol }: ScriptInput, readOnly: boolean): Buffer {
+export function encodeRequest(
+  { script, user, keys, args, protocol }: ScriptInput,
+  readOnly: boolean,
+  isTracked: boolean,
+): Buffer {
   const writer = new ByteWriter(256)
     .u8(readOnly ? 1 : 0)
     .u8(protocol)
@@ -684,7 +692,15 @@ export function encodeRequest({ script, user, keys, args, protocol }: ScriptInpu
     .block(script.body)
     .u32(args.length)
   for (const arg of args) writer.block(arg)
-  return writer.text(user).toBuffer()
+  return writer
+    .text(user)
+    .u8(isTracked ? 1 : 0)
+    .toBuffer()
+}
+
+/** The result of a forwarded script, which `PreparedScript.received` takes. */
+function resultOf({ readKeys }: Session, reply: Buffer): Buffer {
+  return readKeys?.prependTo(reply) ?? reply
 }
 
 function bytesOf(effects: ScriptUnit['effects']): number {

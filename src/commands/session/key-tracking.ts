@@ -30,6 +30,11 @@ const FILTER_BUCKETS = 2 ** 18
  * hashes only this many characters at the end of each key.
  */
 const HASHED_LENGTH = 32
+/**
+ * The number of hash values for which the latest change is recorded. With fewer, more keys that a
+ * forwarded script has read are invalidated needlessly.
+ */
+const CHANGE_BUCKETS = 2 ** 14
 
 /**
  * The clients that track one key prefix in broadcast mode (BCAST), and the changes to report to
@@ -63,6 +68,11 @@ export class KeyTracking implements ChangeListener {
   readonly #prefixes = new Map<string, Prefix>()
   /** The keys that have changed in this event-loop turn, by the client that must be told. */
   readonly #changed = new Map<TrackedClient, Set<string>>()
+  /** The number of changes that were reported so far. */
+  changes = 0
+  /** The number of the latest change by the hash of its key, and of the latest one of many keys. */
+  readonly #lastChange = new Float64Array(CHANGE_BUCKETS)
+  #lastWideChange = 0
   #isDue = false
   #maxKeys = MAX_KEYS
   /**
@@ -169,8 +179,15 @@ export class KeyTracking implements ChangeListener {
     this.#forgetOldest()
   }
 
+  /** Whether a key, tracked or not, may have changed since `changes` had the value `since`. */
+  mayHaveChanged(key: string, since: number): boolean {
+    return this.#lastWideChange > since || (this.#lastChange[bucketOf(key) % CHANGE_BUCKETS] as number) > since
+  }
+
   changed(key: string, _database: number, _event: KeyEvent, origin: string): void {
-    if (this.#filter[bucketOf(key)] !== 0) this.#invalidate(key, origin)
+    const bucket = bucketOf(key)
+    this.#lastChange[bucket % CHANGE_BUCKETS] = ++this.changes
+    if (this.#filter[bucket] !== 0) this.#invalidate(key, origin)
     // Return early, to avoid creating an iterator for each change in the cluster.
     if (this.#prefixes.size === 0) return
     for (const [prefix, { changed }] of this.#prefixes) {
@@ -186,12 +203,14 @@ export class KeyTracking implements ChangeListener {
    * invalidated keys are not known. O(keys).
    */
   invalidated(prefix: string): void {
+    this.#lastWideChange = ++this.changes
     for (const key of this.#readers.keys()) if (key.startsWith(prefix)) this.#invalidate(key, '')
     for (const [name, { clients }] of this.#prefixes)
       if (name.startsWith(prefix) || prefix.startsWith(name)) for (const client of clients) client.invalidate(null)
   }
 
   reset(): void {
+    this.#lastWideChange = ++this.changes
     this.#forgetAll()
     this.#changed.clear()
     for (const { changed } of this.#prefixes.values()) changed.clear()

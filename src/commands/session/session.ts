@@ -21,6 +21,7 @@ import type { ErrorStats } from './error-stats.ts'
 import type { KeyTracking } from './key-tracking.ts'
 import type { KeyspaceEvents } from './keyspace-events.ts'
 import type { PubSub, Receiver } from './pubsub.ts'
+import type { ReadKeys } from './read-keys.ts'
 import { describeRefusal, type ErrorSource } from './refusals.ts'
 import type { RemoteReceivers } from './remote-receivers.ts'
 import type { SubscriberHandover } from './subscriber-handover.ts'
@@ -173,6 +174,8 @@ export interface PreparedScript {
   run(unit: ScriptUnit): Buffer
   /** Encodes the script and its arguments, without its keys, for another member. */
   encode(): Buffer
+  /** Takes the result of the other member, and returns the reply in it. */
+  received(result: Buffer): Buffer
 }
 
 /** The operations behind EVAL, EVALSHA and SCRIPT. */
@@ -355,6 +358,8 @@ export class Session implements Requester, ErrorCounter {
   askedSince: number | null = null
   /** `null` unless CLIENT TRACKING is on. */
   tracking: TrackedClient | null = null
+  /** In the session of a forwarded script whose client tracks its reads: the keys read so far. */
+  readKeys: ReadKeys | null = null
   /** Subscribed channels and patterns, as latin1 strings. */
   readonly channels = new Set<string>()
   readonly shardChannels = new Set<string>()

@@ -5,6 +5,9 @@
  * If another member executes a read, an invalidation of the key can reach the client before the
  * reply of that read. The client would then drop its cached copy first, and cache the old value
  * afterwards. To prevent that, the invalidation is sent again after the reply.
+ *
+ * The invalidation for a client's own write can overtake the reply too. Redis sends the reply
+ * first, so such an invalidation waits for it.
  */
 import type { User } from '../../access/index.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
@@ -40,13 +43,19 @@ export interface TrackedSession {
 export interface TrackedRead {
   /** The keys that the command reads, as latin1 strings. */
   readonly keys: Set<string>
-  /** The keys among `keys` that have changed since the command began. */
-  readonly changed: Set<string>
+  /** The keys that the command writes. Their invalidations wait for its reply. */
+  readonly written: Set<string>
+  /** The keys to invalidate after the reply. `null` stands for all keys. */
+  changed: Set<string> | null
+  /** The value of `KeyTable.changes` when the command began. */
+  readonly since: number
 }
 
 /** The table that records which clients have read which keys. */
 interface KeyTable {
   remember(key: string, client: TrackedClient): void
+  readonly changes: number
+  mayHaveChanged(key: string, since: number): boolean
 }
 
 /** Sends invalidations to a REDIRECT target at another member. See `remote-receivers.ts`. */
@@ -106,7 +115,9 @@ export class TrackedClient {
    * the record, or `null` if the command's reads are not tracked.
    */
   begin(): TrackedRead | null {
-    this.#current = this.keepsReplies ? { keys: new Set(), changed: new Set() } : null
+    this.#current = this.keepsReplies
+      ? { keys: new Set(), written: new Set(), changed: new Set(), since: this.#table.changes }
+      : null
     if (this.#current !== null) this.#reads.add(this.#current)
     return this.#current
   }
@@ -118,6 +129,31 @@ export class TrackedClient {
     if (!this.options.broadcast) this.#table.remember(key, this)
   }
 
+  /** Whether the reads of the current command are tracked. */
+  get isReading(): boolean {
+    return this.#current !== null
+  }
+
+  /**
+   * Records keys that the current command has already read at another member, so that their changes
+   * may have been reported since. `null` means that the keys are unknown.
+   */
+  rememberLate(keys: readonly string[] | null): void {
+    const read = this.#current
+    if (read === null) return
+    if (keys === null) read.changed = null
+    for (const key of keys ?? []) {
+      if (this.options.broadcast && !this.prefixes.values().some((prefix) => key.startsWith(prefix))) continue
+      if (this.#table.mayHaveChanged(key, read.since)) read.changed?.add(key)
+      else this.remember(key)
+    }
+  }
+
+  /** Records that the current command writes a key. */
+  writes(key: string): void {
+    if (this.options.redirect === 0) this.#current?.written.add(key)
+  }
+
   /**
    * Ends a tracked read. Call this after its reply was written. If a key changed during the read,
    * the key's invalidation is sent again, because the first invalidation may have reached the
@@ -125,13 +161,22 @@ export class TrackedClient {
    */
   end(read: TrackedRead): void {
     this.#reads.delete(read)
-    if (read.changed.size > 0) this.#send([...read.changed])
+    if (read.changed === null) this.#send(null)
+    else if (read.changed.size > 0) this.#send([...read.changed])
   }
 
   /** Tells the client that the given keys have changed. `null` tells it to drop its whole cache. */
   invalidate(keys: readonly string[] | null): void {
-    for (const read of this.#reads) for (const key of keys ?? read.keys) if (read.keys.has(key)) read.changed.add(key)
-    this.#send(keys)
+    for (const read of this.#reads) for (const key of keys ?? read.keys) if (read.keys.has(key)) read.changed?.add(key)
+    const due = keys?.filter((key) => !this.#holdForWrite(key)) ?? null
+    if (due?.length !== 0) this.#send(due)
+  }
+
+  /** Defers the invalidation of a key to the reply of the oldest unanswered write of it, if any. */
+  #holdForWrite(key: string): boolean {
+    const write = this.#reads.values().find(({ written }) => written.has(key))
+    write?.changed?.add(key)
+    return write !== undefined
   }
 
   /**

@@ -1,0 +1,100 @@
+/** A member that forwards replies as the primary does. */
+import '../support/few-slots.ts'
+import { connect, type Socket } from 'node:net'
+import { setImmediate } from 'node:timers/promises'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { slotOf } from '../../src/model/slot.ts'
+import { type Say, SimulatedResp } from '../support/simulated-resp.ts'
+
+const test = suite('simulation: the same replies through a member that forwards')
+
+const HERE = 'jackdaw-0'
+
+let scene: SimulatedResp
+let say: Say
+const sockets: Socket[] = []
+/** Hash tags whose primaries are the two other members. */
+let far = ''
+let further = ''
+
+function tagOf(name: string): string {
+  const { topology } = scene.run.instance(HERE).node.cache
+  for (let i = 0; ; i++) if (topology.ownerFor(slotOf(Buffer.from(`{${i}}`))) === name) return `{${i}}`
+}
+
+test.before(async () => {
+  scene = new SimulatedResp({ nodes: 3, seed: 1 })
+  await scene.advance(10_000)
+  say = await scene.connect(HERE)
+  far = tagOf('jackdaw-1')
+  further = tagOf('jackdaw-2')
+})
+test.before.each(async () => {
+  await say('FLUSHALL')
+  await scene.advance(500)
+})
+test.after.each(() => {
+  for (const socket of sockets.splice(0)) socket.destroy()
+})
+test.after(() => scene.close())
+
+/** Connects a client. The result sends lines, and returns all that arrives until it is quiet. */
+async function listener(setup: string): Promise<(lines?: string) => Promise<string>> {
+  const socket = connect(await scene.portOf(HERE), '127.0.0.1')
+    .on('error', () => {})
+    .setNoDelay()
+  sockets.push(socket)
+  let heard = ''
+  socket.on('data', (bytes) => (heard += String(bytes).replaceAll('\r\n', ' ')))
+  const ping = async (lines: string): Promise<void> => {
+    socket.write(`${lines}\nPING\n`)
+    while (!heard.includes('+PONG ')) await scene.during(setImmediate())
+    heard = heard.replace('+PONG ', '')
+  }
+  const exchange = async (lines: string = ''): Promise<string> => {
+    await ping(lines)
+    await scene.advance(200)
+    await ping('')
+    const all = heard.trim()
+    heard = ''
+    return all
+  }
+  await exchange(setup)
+  return exchange
+}
+
+const TRACKING = 'HELLO 3\nCLIENT TRACKING ON'
+const invalidation = (key: string): string => `>2 $10 invalidate *1 $${key.length} ${key}`
+
+test('a script tracks the keys that it reads, and not those that it declares', async () => {
+  const script = `EVAL_RO "return redis.call('STRLEN', KEYS[1]..'x')" 1 ${far}`
+  const client = await listener(TRACKING)
+  for (const [lines, reply] of [
+    [script, ':0'],
+    [`MULTI\n${script}\nEXEC`, '+OK +QUEUED *1 :1'],
+  ]) {
+    assert.is(await client(lines), reply)
+    await say(`MSET ${far} 1 ${far}x 1`)
+    assert.is(await client(), invalidation(`${far}x`))
+  }
+})
+
+test('a change that overtakes the reply of a script is reported after it', async () => {
+  const client = await listener(`${TRACKING}\nCLIENT ACK REPLICA`)
+  const script = `EVAL "redis.call('GET', KEYS[1]..'x') return redis.call('INCR', KEYS[1]..'x')" 1 ${far}`
+  assert.is(await client(script), `:1 ${invalidation(`${far}x`)}`)
+})
+
+test('a script that reads too many keys to report empties the cache of its client', async () => {
+  const client = await listener(TRACKING)
+  const script = `EVAL "for i = 1, 2000 do redis.call('GET', KEYS[1]..string.rep('x', 240)..i) end return 1" 1 ${far}`
+  assert.is(await client(script), ':1 >2 $10 invalidate _')
+})
+
+test("the invalidation for a client's own write follows the reply", async () => {
+  const client = await listener(`${TRACKING}\nCLIENT ACK REPLICA\nGET ${far}`)
+  assert.is(await client(`INCR ${far}`), `:1 ${invalidation(far)}`)
+})
+
+test.run()
