@@ -97,4 +97,22 @@ test("the invalidation for a client's own write follows the reply", async () => 
   assert.is(await client(`INCR ${far}`), `:1 ${invalidation(far)}`)
 })
 
+test('CLIENT PAUSE WRITE holds back the scripts that may write, and their clients count as blocked', async () => {
+  const [alone, queued] = [await scene.connect(HERE), await scene.connect(HERE)]
+  const increment = ["return redis.call('INCR', KEYS[1])", '1', far]
+  await queued('MULTI')
+  await queued('EVAL', ...increment)
+  await say('CLIENT PAUSE 600000 WRITE')
+  const replies = Promise.all([alone('EVAL', ...increment), queued('EXEC')])
+  assert.is(await say('EVAL_RO', 'return 1', '1', far), ':1')
+  assert.is(await say('EVAL', '#!lua flags=no-writes\nreturn 1', '1', far), ':1')
+  const [value, info] = [await say(`GET ${far}`), await say('INFO clients')]
+  await say('CLIENT UNPAUSE')
+  await replies
+  assert.is(value, '$-1')
+  assert.match(info, 'blocked_clients:2')
+  assert.is(await say(`GET ${far}`), '$1 2')
+  assert.match(await say('INFO clients'), 'blocked_clients:0')
+})
+
 test.run()

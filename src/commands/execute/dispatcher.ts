@@ -132,6 +132,8 @@ export class Dispatcher {
   #unblockedMs = Number.NEGATIVE_INFINITY
   /** The commands that were queued since MULTI. `null` outside a transaction. */
   #queue: MultiQueue | null = null
+  /** True if the client's next command waits for the end of CLIENT PAUSE. */
+  #isPaused = false
   #lastWasCheap = false
   #closed = false
 
@@ -165,8 +167,9 @@ export class Dispatcher {
     return this.#lastWasCheap
   }
 
-  /** True while a blocking command, such as BLPOP or WAIT, is in progress. */
+  /** True while a blocking command, such as BLPOP, is in progress, or a command is paused. */
   get blocked(): boolean {
+    if (this.#isPaused) return true
     return this.#deferred !== null && this.#command?.row.flags.includes('blocking') === true
   }
 
@@ -225,6 +228,7 @@ export class Dispatcher {
    * command had no effect, and the caller retries it when `Output.proceed` is called.
    */
   execute(args: Arguments): boolean {
+    this.#isPaused = false
     const command = this.#table.find(args)
     if (
       this.#unrestricted &&
@@ -411,13 +415,12 @@ export class Dispatcher {
     const session = this.#session
     const { server } = session
     const { pause } = server
-    if (
+    this.#isPaused =
       pause !== null &&
       found !== undefined &&
       found.row.name !== 'CLIENT' &&
-      (!pause.writesOnly || this.#mayWrite(found))
-    )
-      return false
+      (!pause.writesOnly || this.#mayWrite(found, args))
+    if (this.#isPaused) return false
     if (server.handover.isHolding && found !== undefined && this.#needsSubscribers(found)) return false
     session.commands++
     const silent = this.#repliesOff()
@@ -483,9 +486,18 @@ export class Dispatcher {
       session.tracking?.caching !== true
   }
 
-  #mayWrite(command: ResolvedCommand): boolean {
-    if (command.name === 'exec') return this.#queue?.writes ?? false
-    return command.writes || command.publishes
+  #mayWrite(command: ResolvedCommand, args: Arguments): boolean {
+    if (command.name === 'exec')
+      return this.#queue?.commands.some((one) => this.#mayWrite(one.command, one.args)) ?? false
+    const { action } = command
+    if (action.kind !== 'direct' || action.script === undefined) return command.writes || command.publishes
+    try {
+      return command.accepts(args.count) && this.#session.server.scripts.mayWrite(action.script(args, this.#session))
+    } catch (error) {
+      // An invalid call fails again when it is executed.
+      if (error instanceof ReplyError) return false
+      throw error
+    }
   }
 
   #needsSubscribers(command: ResolvedCommand): boolean {

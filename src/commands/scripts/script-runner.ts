@@ -206,6 +206,12 @@ export class ScriptRunner implements Scripts {
     this.#admit(call, done, (input, readOnly) => done(this.#prepared(call.session, input, readOnly)))
   }
 
+  mayWrite({ script, isSha, readOnly }: ScriptCall): boolean {
+    if (readOnly) return false
+    const known = isSha ? this.#options.scripts.get(script.toString('latin1').toLowerCase()) : parsed(script)
+    return known?.flags?.has('no-writes') !== true
+  }
+
   load(body: Buffer, session: Session, done: (sha: string) => void): void {
     const { scripts } = this.#options
     const { sha } = this.#compiled(body, session)

@@ -195,6 +195,8 @@ export interface Scripts {
    * be compiled or the script cache is full.
    */
   load(body: Buffer, session: Session, done: (sha: string) => void): void
+  /** False if the call or its script is declared as read-only. Throws `ReplyError`. */
+  mayWrite(call: ScriptCall): boolean
   /** Tells `done` for each SHA-1 whether any member has the script. */
   exist(shas: readonly string[], done: (known: readonly boolean[]) => void): void
   /** Removes all scripts from all members. */
