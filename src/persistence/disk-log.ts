@@ -88,6 +88,8 @@ export interface DiskLogStats {
   readonly freeBytes: number
   /** When the last snapshot was complete, in ms since 1970. 0: none yet. */
   readonly snapshotMs: number
+  /** The changes of this process that are not in the last complete snapshot. */
+  readonly changesSinceSnapshot: number
   readonly isWritingSnapshot: boolean
   /**
    * Whether writing has failed. Some changes are then only in memory until the next snapshot is
@@ -178,6 +180,7 @@ export class DiskLog implements StoreLog {
   #logBytes = 0
   #snapshotBytes = 0
   #snapshotMs = 0
+  #snapshotChanges = 0
   #snapshotsTotal = 0
   #failuresTotal = 0
   #closing: { readonly done: (isComplete: boolean) => void; mayRetry: boolean } | null = null
@@ -228,6 +231,7 @@ export class DiskLog implements StoreLog {
       failuresTotal: this.#failuresTotal,
       freeBytes: this.#folder.freeBytes,
       snapshotMs: this.#snapshotMs,
+      changesSinceSnapshot: this.changes - this.#snapshotChanges,
       isWritingSnapshot: this.#rewrite !== 'none',
       hasFailed: !this.#collects || this.#gapAfter !== null,
     }
@@ -581,6 +585,7 @@ export class DiskLog implements StoreLog {
     this.#rewrite = 'none'
     this.#snapshotBytes = bytes
     this.#snapshotMs = clock.wallMs()
+    this.#snapshotChanges = changes
     this.#snapshotsTotal++
     if (this.#gapAfter !== null && this.#gapAfter < number) this.#gapAfter = null
     this.#syncedChanges = Math.max(this.#syncedChanges, changes)

@@ -19,6 +19,8 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
   const { store, cache, replication, membership } = node.stats()
   const { user, system } = process.cpuUsage()
   const rss = process.memoryUsage.rss()
+  // Without a data directory, nothing counts changes. The requests to write come closest.
+  const writes = cache.setsTotal + cache.deletesTotal + cache.otherOperationsTotal
   const diskStatus = disk?.hasFailed ? 'err' : 'ok'
   return [
     {
@@ -57,6 +59,7 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
       fields: [
         ['loading', 0],
         ['async_loading', 0],
+        ['rdb_changes_since_last_save', disk?.changesSinceSnapshot ?? writes],
         ['rdb_bgsave_in_progress', disk?.isWritingSnapshot ? 1 : 0],
         ['rdb_last_save_time', Math.floor((disk?.snapshotMs ?? 0) / 1000)],
         ['rdb_last_bgsave_status', diskStatus],

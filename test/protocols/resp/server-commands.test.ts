@@ -268,7 +268,7 @@ test('COMMAND GETKEYSANDFLAGS says what a command does with each key', async () 
   const client = await (await start()).client()
   await client.ask(
     'COMMAND GETKEYSANDFLAGS COPY a b',
-    '*2\r\n*2\r\n$1\r\na\r\n*2\r\n+RO\r\n+ACCESS\r\n*2\r\n$1\r\nb\r\n*2\r\n+RW\r\n+UPDATE\r\n',
+    '*2\r\n*2\r\n$1\r\na\r\n*2\r\n+RO\r\n+access\r\n*2\r\n$1\r\nb\r\n*2\r\n+OW\r\n+update\r\n',
   )
 })
 
@@ -304,6 +304,19 @@ test('INFO counts a key once, however many clients watch it', async () => {
   for (const client of [one, other]) await client.ask('WATCH a', '+OK\r\n')
   one.send('INFO clients\nPING\n')
   assert.match(await one.readTo('+PONG'), 'watching_clients:2\r\ntotal_watched_keys:1\r\n')
+})
+
+test('COMMAND has the key flags of Redis, and no request policy for what covers the whole cluster', async () => {
+  const client = await (await start()).client()
+  const say = async (command: string): Promise<string> => {
+    client.send(`COMMAND ${command}\r\nPING\r\n`)
+    return (await client.readTo('+PONG\r\n')).replaceAll('\r\n', ' ')
+  }
+  assert.match(await say('GETKEYSANDFLAGS SET k v'), 'k *2 +OW +update')
+  assert.match(await say('GETKEYSANDFLAGS SET k v GET'), 'k *3 +RW +access +update')
+  assert.match(await say('GETKEYSANDFLAGS RPOPLPUSH a b'), 'a *3 +RW +access +delete *2 $1 b *2 +RW +insert')
+  assert.match(await say('INFO del'), 'request_policy:multi_shard $23 response_policy:agg_sum')
+  assert.not.match(await say('INFO dbsize keys flushall'), '_policy')
 })
 
 test.run()

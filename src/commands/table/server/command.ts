@@ -2,16 +2,17 @@
  * COMMAND: returns the command table. Clients use it mainly for the positions of keys.
  */
 
-import { READS, WRITES } from '../../../access/index.ts'
+import { WRITES } from '../../../access/index.ts'
 import { matchesGlob } from '../../../lib/glob.ts'
 import { Arguments } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
 import { patternArgument } from '../arguments/name-argument.ts'
 import { helpRow, NO_KEY } from '../builders.ts'
-import { type Call, type CommandRow, READS_BY_OPTION, type SessionCommand } from '../command.ts'
+import type { Call, CommandRow, SessionCommand } from '../command.ts'
 import { accessTo, keyAfter } from '../key-positions.ts'
 import { categoriesOf } from '../permissions.ts'
+import { keyFlagsOf, tipsOf } from './command-hints.ts'
 
 const HELP = [
   '(no subcommand)',
@@ -155,16 +156,17 @@ function writeInfo(reply: ReplyWriter, each: CommandRow, fullName: string): void
   const categories = categoriesOf(each)
   reply.set(categories.length)
   for (const category of categories) reply.simple(`@${category}`)
-  // Write an empty list of command tips. In Redis, these tips are hints for proxies.
-  reply.array(0)
-  writeKeySpecs(reply, each)
+  const tips = tipsOf(fullName)
+  reply.set(tips.length)
+  for (const tip of tips) reply.text(tip)
+  writeKeySpecs(reply, each, fullName)
   const children = subcommandsOf(each)
   reply.array(children.length)
   for (const child of children) writeInfo(reply, child, `${fullName}|${child.name.toLowerCase()}`)
 }
 
 /** Writes the key specification of Redis 7, with the search types `index` and `range`. */
-function writeKeySpecs(reply: ReplyWriter, each: CommandRow): void {
+function writeKeySpecs(reply: ReplyWriter, each: CommandRow, fullName: string): void {
   const [first, last, step, use] = each.keys
   if (first === 0) {
     reply.array(0)
@@ -173,7 +175,7 @@ function writeKeySpecs(reply: ReplyWriter, each: CommandRow): void {
   reply.array(1)
   reply.map(3)
   reply.text('flags')
-  writeKeyFlags(reply, each.flags.includes('write'), use)
+  writeKeyFlags(reply, fullName, each.flags.includes('write') ? use | WRITES : use)
   reply.text('begin_search')
   reply.map(2)
   reply.text('type')
@@ -196,12 +198,10 @@ function writeKeySpecs(reply: ReplyWriter, each: CommandRow): void {
   reply.integer(0)
 }
 
-function writeKeyFlags(reply: ReplyWriter, writes: boolean, use: number): void {
-  const access = [writes ? 'RW' : 'RO']
-  if ((use & (READS | READS_BY_OPTION)) !== 0) access.push('ACCESS')
-  if ((use & WRITES) !== 0) access.push('UPDATE')
-  reply.set(access.length)
-  for (const flag of access) reply.simple(flag)
+function writeKeyFlags(reply: ReplyWriter, fullName: string, use: number): void {
+  const flags = keyFlagsOf(fullName, use)
+  reply.set(flags.length)
+  for (const flag of flags) reply.simple(flag)
 }
 
 function docs({ args, reply }: Call, rows: readonly CommandRow[]): void {
@@ -260,6 +260,7 @@ function getKeys({ args, reply }: Call, rows: readonly CommandRow[]): void {
   if (found === undefined) throw new ReplyError('ERR Invalid command specified')
   const child = args.count > 3 ? subcommandsOf(found).find((candidate) => args.is(3, candidate.name)) : undefined
   const each = child ?? found
+  const fullName = (child === undefined ? found.name : `${found.name}|${child.name}`).toLowerCase()
   const count = args.count - 2
   // The arguments of the command to inspect, without the leading COMMAND GETKEYS.
   const inner = new Arguments()
@@ -278,7 +279,7 @@ function getKeys({ args, reply }: Call, rows: readonly CommandRow[]): void {
     const use = accessTo(each, inner, position)
     if (hasFlags) reply.array(2)
     writeArgument(reply, inner, position)
-    if (hasFlags) writeKeyFlags(reply, (use & WRITES) !== 0, use)
+    if (hasFlags) writeKeyFlags(reply, fullName, use)
   }
 }
 
