@@ -124,11 +124,9 @@ export function readCommandBatch(buffer: Buffer, at: number, count: number, batc
     const code = buffer[at + CODE_AT] as number
     const writes = code === Op.Set
     if (!writes && code !== Op.Get) break
-    const options =
-      (buffer[at + PRESENT_AT] as number) |
-      (buffer[at + FLAGS_AT] as number) |
-      (buffer[at + FLAGS_AT + 1] as number) |
-      (buffer[at + CONDITION_AT] as number)
+    // `Flag.AnyType` matters only for collections, at which the execution of the batch stops.
+    const flags = (((buffer[at + FLAGS_AT] as number) << 8) | (buffer[at + FLAGS_AT + 1] as number)) & ~Flag.AnyType
+    const options = (buffer[at + PRESENT_AT] as number) | flags | (buffer[at + CONDITION_AT] as number)
     if (options !== 0 || (writes && buffer[at + KIND_AT] !== ValueKind.String)) break
     const keyEnd = keyAt + buffer.readUInt32BE(keyAt - LENGTH_BYTES)
     if (keyEnd + LENGTH_BYTES > buffer.length || buffer.readUInt16BE(at) !== slotOf(buffer, keyAt, keyEnd)) break
