@@ -240,7 +240,7 @@ export class CrossSlotTransactions {
       return
     }
     const [name, keys] = next
-    const waitMs = i === 0 ? Math.min(MAX_LOCK_WAIT_MS, attempt.deadlineMs - this.#context.clock.now()) : LOCK_MS / 2
+    const waitMs = i === 0 ? Math.max(0, attempt.deadlineMs - this.#context.clock.now()) : LOCK_MS / 2
     const locked: CallDone<LockResponse> = (_failure, reply) => {
       if (reply === null || reply === 'refused') {
         // Unlock this primary too: it may have granted the lock even though no response has
@@ -256,7 +256,7 @@ export class CrossSlotTransactions {
     }
     const request = { id: attempt.id, waitMs: Math.floor(waitMs), ack: attempt.request.ack, keys }
     if (name === this.#context.name()) this.#locks.lock(request, (reply) => locked(null, reply))
-    else this.#calls.call(name, LOCK, request, waitMs + LOCK_MS / 2, locked, true)
+    else this.#calls.call(name, LOCK, request, Math.min(waitMs, MAX_LOCK_WAIT_MS) + LOCK_MS / 2, locked, true)
   }
 
   /**

@@ -7,6 +7,9 @@
  * request, and is not transferred. Requests and further locks for it wait. A lock expires after
  * `LOCK_MS` without a call, and the coordinator can then no longer write.
  *
+ * Requests for a slot's lock are granted in the order of their deadlines. So a transaction that has
+ * to ask again keeps its place, and one that holds locks at another member goes first.
+ *
  * Large collections are not sent. The primary executes commands on them speculatively, which renews
  * the locks, and the coordinator sends their changes as deltas.
  */
@@ -51,7 +54,9 @@ interface LockRequest {
   readonly keys: readonly Buffer[]
   readonly slots: ReadonlySet<number>
   readonly ack: number
+  /** Until when the transaction would wait. The request is refused at `endMs` already. */
   readonly deadlineMs: number
+  readonly endMs: number
   readonly respond: (reply: LockResponse) => void
 }
 
@@ -73,7 +78,10 @@ export class SlotLocks {
   /** The granted locks, by the ID of their transaction. */
   readonly #locks = new Map<string, Lock>()
   readonly #onUnlocked: () => void
-  #waiting: LockRequest[] = []
+  /** The requests that wait, sorted by deadline. */
+  readonly #waiting: LockRequest[] = []
+  #isGranting = false
+  #mayGrantMore = false
   readonly #retryLater: () => void
 
   /** `onUnlocked` is called after each release, so that waiting requests can be retried. */
@@ -82,7 +90,7 @@ export class SlotLocks {
     this.#disk = new DiskWait(context.store)
     this.#onUnlocked = onUnlocked
     this.#commands.collection.mayGrow = (more, bytes) => context.store.mayGrow(more, bytes, context.hybrid.physicalMs())
-    this.#retryLater = coalesced(context.clock, LOCK_RETRY_MS, () => this.#retry())
+    this.#retryLater = coalesced(context.clock, LOCK_RETRY_MS, () => this.#grant())
     const calls = new MemberCalls(context.calls)
     calls.handle(LOCK, (request, respond) => this.lock(request, respond))
     calls.handle(SPECULATE, (request, respond) => respond(this.speculate(request)))
@@ -94,31 +102,29 @@ export class SlotLocks {
    * this member's own transactions call it directly.
    */
   lock({ id, waitMs, ack, keys }: ValueOf<typeof LOCK.request>, respond: (reply: LockResponse) => void): void {
-    const deadlineMs = this.#context.clock.now() + Math.min(waitMs, MAX_LOCK_WAIT_MS)
+    const waiting = this.#waiting
+    if (keys.length > MAX_LOCKED_KEYS) {
+      respond('refused')
+      return
+    }
+    const nowMs = this.#context.clock.now()
+    const [deadlineMs, endMs] = [nowMs + waitMs, nowMs + Math.min(waitMs, MAX_LOCK_WAIT_MS)]
     const slots = new Set(keys.map((key) => slotOf(key)))
-    const request: LockRequest = { id, keys, slots, ack, deadlineMs, respond }
-    if (this.#waiting.length >= MAX_WAITING_LOCKS || keys.length > MAX_LOCKED_KEYS) respond('refused')
-    else if (!this.#tryLock(request)) this.#wait(request)
+    const at = waiting.findLastIndex((other) => other.deadlineMs <= deadlineMs) + 1
+    waiting.splice(at, 0, { id, keys, slots, ack, deadlineMs, endMs, respond })
+    this.#grant()
   }
 
-  /** Grants or refuses a lock request. Returns false, without responding, if it has to wait. */
-  #tryLock(request: LockRequest): boolean {
+  #lockNow(request: LockRequest): void {
     const { id, slots, respond } = request
     const { ownership } = this.#context
-    const admissions = [...slots].map((slot) => ownership.admission(slot))
-    if (admissions.includes('forward')) {
-      respond('refused')
-      return true
-    }
-    if (admissions.includes('wait')) return false
     if (request.ack !== AckMode.Local && [...slots].some((slot) => !ownership.hasReplica(slot))) {
       respond(new CacheError('NO_REPLICAS', 'no replica of a key can be reached: nothing was written'))
-      return true
+      return
     }
     ownership.lockSlots(slots)
     this.#locks.set(id, { slots, timer: this.#context.clock.after(LOCK_MS, () => this.#release(id)), fetchedBytes: 0 })
     this.#respond(request)
-    return true
   }
 
   #renew(id: string, lock: Lock): void {
@@ -295,21 +301,49 @@ export class SlotLocks {
     this.#locks.delete(id)
     this.#context.ownership.unlockSlots(lock.slots)
     this.#onUnlocked()
-    this.#retry()
+    this.#grant()
   }
 
-  #wait(request: LockRequest): void {
-    this.#waiting.push(request)
-    this.#retryLater()
-  }
-
-  #retry(): void {
-    const waiting = this.#waiting
-    this.#waiting = []
-    for (const request of waiting) {
-      if (this.#context.clock.now() >= request.deadlineMs) request.respond('refused')
-      else if (!this.#tryLock(request)) this.#wait(request)
+  /** Answers the requests that need not wait. A response may lock and unlock during this call. */
+  #grant(): void {
+    this.#mayGrantMore = true
+    if (this.#isGranting) return
+    this.#isGranting = true
+    try {
+      while (this.#mayGrantMore) {
+        this.#mayGrantMore = false
+        this.#grantInOrder()
+      }
+    } finally {
+      this.#isGranting = false
+      if (this.#waiting.length > 0) this.#retryLater()
     }
+  }
+
+  #grantInOrder(): void {
+    const waiting = this.#waiting
+    const nowMs = this.#context.clock.now()
+    const wantedEarlier = new Set<number>()
+    for (let i = 0; i < waiting.length && !this.#mayGrantMore; ) {
+      const request = waiting[i] as LockRequest
+      const isLate = nowMs >= request.endMs || i >= MAX_WAITING_LOCKS
+      const admission = isLate ? 'forward' : this.#admission(request.slots, wantedEarlier)
+      if (admission === 'wait') {
+        for (const slot of request.slots) wantedEarlier.add(slot)
+        i++
+        continue
+      }
+      waiting.splice(i, 1)
+      if (admission === 'execute') this.#lockNow(request)
+      else request.respond('refused')
+    }
+  }
+
+  #admission(slots: ReadonlySet<number>, wantedEarlier: ReadonlySet<number>): 'execute' | 'forward' | 'wait' {
+    if (!slots.isDisjointFrom(wantedEarlier)) return 'wait'
+    const admissions = [...slots].map((slot) => this.#context.ownership.admission(slot))
+    if (admissions.includes('forward')) return 'forward'
+    return admissions.includes('wait') ? 'wait' : 'execute'
   }
 }
 

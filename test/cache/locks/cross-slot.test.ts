@@ -310,4 +310,31 @@ test('ack=replica waits for the replicas of all slots, and needs one for each', 
   assert.is(asked.state, 'done')
 })
 
+test('transactions get a lock in the order of their arrival, also if they wait long or need more slots', () => {
+  const cluster = new CacheCluster()
+  const [one, two, three] = keysOfAll(cluster)
+  const beside = Array.from({ length: 99 }, (_, i) => `beside-${i}`).find(
+    (key) => cluster.ownerOf(key).name === 'a' && slotOf(Buffer.from(key)) !== slotOf(Buffer.from(one)),
+  ) as string
+  const { locked } = cluster.ownerOf(one)
+  const append = (keys: string[], value: string, thenMs: number): void => {
+    askTransaction(
+      cluster.cache('c'),
+      keys.map((key) => operationOf(Op.Append, key, value)),
+    )
+    cluster.clock.advance(thenMs)
+  }
+  for (const [later, thenMs] of [
+    [beside, 100],
+    [one, 1200],
+  ] as const) {
+    locked.add(slotOf(Buffer.from(one)))
+    append([one, beside, two], '1', thenMs)
+    append([later, two, three], '2', thenMs)
+    locked.clear()
+    cluster.clock.advance(200)
+  }
+  assert.is(read(cluster, two), '1212')
+})
+
 test.run()
