@@ -58,7 +58,7 @@ export function executeInParallel(
       if (onSlot.open === 0) slots.delete(slot)
       if (outcome !== null) {
         partly ||= outcome.written
-        if (returnsValue(operation)) resultBytes += outcome.length
+        if (returnsValue(operation)) resultBytes += returnedBytes(operation, outcome)
         if (resultBytes > SMALL_RESULT_BYTES) operation.room?.collected(resultBytes)
         each(index, outcome)
       }
@@ -73,6 +73,11 @@ export function executeInParallel(
     return true
   }
   beginEach(clock, operations.length, begin, () => done(failed, failedOperation, partly))
+}
+
+/** `Outcome.length` is the size of the whole value, of which only a GET returns all. */
+function returnedBytes({ code }: Operation, outcome: Outcome): number {
+  return code === Op.Get ? outcome.length : (outcome.entry?.bytes ?? 0)
 }
 
 /** Deletes keys concurrently, not atomically. Returns the number of keys that existed. */

@@ -10,14 +10,15 @@
  *     result    u8 0, 1 if a watched key has changed, or 2 after an exception | block replies
  */
 import type { Cache, Execute } from '../../cache/cache.ts'
-import { AckMode, Condition, copyOutcome, Op, Operation, operationRow } from '../../cache/operation.ts'
+import { AckMode, Condition, copyOutcome, Op, Operation, type Outcome, operationRow } from '../../cache/operation.ts'
 import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { CacheError, type Done, ERRORS } from '../../model/errors.ts'
-import { slotOf } from '../../model/slot.ts'
+import { slotIn, slotOf } from '../../model/slot.ts'
 import { DATABASES, storedKey } from '../../model/stored-key.ts'
 import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
+import { executeInParallel } from '../../requests/parallel-operations.ts'
 import { MAX_MEMORY_BYTES } from '../../scripting/index.ts'
 import { Arguments, argumentsOf } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
@@ -29,6 +30,7 @@ import { keyAfter } from '../table/key-positions.ts'
 import { errorText, NO_ROOM_FOR_REPLY, outcomeBytes, writeCacheError } from '../table/outcome-reply.ts'
 import { CommandReply } from './command-reply.ts'
 import { isLong, LongCommand } from './long-command.ts'
+import { adaptTo } from './pipeline.ts'
 
 /**
  * The first byte of an atomic request between members tells its type. This value marks a list of
@@ -111,6 +113,54 @@ export class AtomicCommands {
   constructor(table: CommandTable, logger: Logger) {
     this.#table = table
     this.#logger = logger
+  }
+
+  /**
+   * Executes a call of one command outside a transaction. If the command has `steps` and its keys
+   * are in several slots, each operation goes to its own primary, and no slot is locked.
+   */
+  runAlone(call: AtomicCall, done: AtomicDone): void {
+    const { session, protocol } = call
+    const { cache, clock, barrier } = session
+    const one = call.commands.at(0) as UnitCommand
+    const { action, writes } = one.command
+    if (action.kind !== 'atomic' || action.steps === undefined || cache.cluster.alone || slotOfCommand(one) !== null) {
+      this.run(call, done)
+      return
+    }
+    const reply = new CommandReply(protocol)
+    const steps = action.steps(one.args, reply.writer)
+    const outcomes = new Map<Operation, Outcome>()
+    const advance = (failure: CacheError | null): void => {
+      let operations: readonly Operation[] | null = null
+      try {
+        const step = steps.next((operation) => {
+          const outcome = outcomes.get(operation)
+          if (outcome === undefined) throw failure
+          return outcome
+        })
+        if (!step.done) operations = step.value
+      } catch (error) {
+        if (error instanceof CacheError && error.code === 'TRY_AGAIN') {
+          done(error, null)
+          return
+        }
+        writeCacheError(reply.writer, error, this.#logger)
+      }
+      if (operations === null) done(null, [reply.toBuffer()])
+      else execute(operations)
+    }
+    const execute = (operations: readonly Operation[]): void => {
+      for (const operation of operations) {
+        adaptTo(session, operation, writes, cache)
+        // A blocked command is woken by a change at the primary, which a replica may still lack.
+        operation.maxStaleMs = 0
+      }
+      const save = (i: number, outcome: Outcome): void =>
+        void outcomes.set(operations[i] as Operation, copyOutcome(outcome))
+      executeInParallel(cache, clock, operations, barrier.around(save), barrier.around(advance))
+    }
+    advance(null)
   }
 
   run(call: AtomicCall, done: AtomicDone): void {
@@ -268,6 +318,22 @@ export function storedKeysOf(one: UnitCommand): Buffer[] {
     if (!(error instanceof ReplyError)) throw error
   }
   return keys
+}
+
+/** Returns the slot of a command's keys, or `null` if they are in several slots. */
+export function slotOfCommand(one: UnitCommand): number | null {
+  const { command, args, database } = one
+  if (command.name === 'move' || command.name === 'copy') {
+    const [first, ...others] = storedKeysOf(one).map((key) => slotOf(key))
+    return others.every((other) => other === first) ? (first as number) : null
+  }
+  let slot: number | null = null
+  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) {
+    const own = slotIn(database, args.buffer, args.start(i), args.end(i))
+    if (slot !== null && own !== slot) return null
+    slot = own
+  }
+  return slot ?? slotIn(database, NO_BYTES)
 }
 
 /** Executes a command on keys with `execute`, and writes its reply. */

@@ -6,13 +6,12 @@
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Timer } from '../../lib/clock.ts'
 import { CacheError } from '../../model/errors.ts'
-import { slotIn } from '../../model/slot.ts'
 import { FaultBarrier } from '../../requests/fault-barrier.ts'
 import type { Attempt, KeyWaiters } from '../../requests/key-waiters.ts'
-import { Arguments } from '../arguments.ts'
+import { argumentsOf } from '../arguments.ts'
 import { KEYS_BEFORE_LAST, MOVED_KEYS } from '../table/builders.ts'
 import { keyAfter } from '../table/key-positions.ts'
-import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.ts'
+import { type AtomicCall, type AtomicCommands, type AtomicDone, slotOfCommand } from './atomic-commands.ts'
 
 const NULL_REPLIES = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((reply) => Buffer.from(reply))
 /**
@@ -96,7 +95,7 @@ export class BlockedCommand {
               session.clock.after(RETRY_MS, () => resolve(this.#ended ? 'unfit' : attempt()))
             else finish(...result)
           }
-          atomic.run(part, barrier.around(tried))
+          atomic.runAlone(part, barrier.around(tried))
         }
         const begin = (fixed: AtomicCall | CacheError): void => {
           if (fixed instanceof CacheError) {
@@ -173,16 +172,24 @@ function pin(call: AtomicCall): Promise<AtomicCall | CacheError> {
  */
 function partsOf(call: AtomicCall, keys: readonly Buffer[]): AtomicCall[] {
   const [{ command, args, database }] = call.commands as [AtomicCall['commands'][0]]
-  const [first, last] = command.row.keys
-  const takesFirstFound = first === KEYS_BEFORE_LAST[0] && last === KEYS_BEFORE_LAST[1]
+  const {
+    keys: [, last],
+    keyCountAt,
+  } = command.row
+  const takesFirstFound = last === KEYS_BEFORE_LAST[1] || keyCountAt !== undefined
   if (!takesFirstFound || call.session.cache.cluster.alone || keys.length > MAX_PARTS) return [call]
-  if (new Set(keys.map((key) => slotIn(database, key))).size === 1) return [call]
-  return keys.map((_, i) => {
-    const part = new Arguments()
-    part.reset(args.buffer)
-    for (const at of [0, first + i, args.count - 1]) part.add(args.start(at), args.end(at))
-    return { ...call, commands: [{ command, args: part, database }] }
-  })
+  if (slotOfCommand({ command, args, database }) !== null) return [call]
+  const first = keyAfter(command.row, args, 0)
+  const words = args.words()
+  if (keyCountAt !== undefined) {
+    // Leave a malformed number of keys, such as `02`, to the command, which refuses it.
+    if (args.text(keyCountAt) !== String(keys.length)) return [call]
+    words[keyCountAt] = Buffer.from('1')
+  }
+  return keys.map((key) => ({
+    ...call,
+    commands: [{ command, args: argumentsOf(words.toSpliced(first, keys.length, key)), database }],
+  }))
 }
 
 function isWrongType(reply: Buffer): boolean {

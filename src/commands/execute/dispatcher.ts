@@ -713,7 +713,7 @@ export class Dispatcher {
       else for (const one of replies ?? []) reply.encoded(one, false)
       finish()
     }
-    if (timeoutMs === undefined) this.#context.atomic.run(call, done)
+    if (timeoutMs === undefined) this.#context.atomic.runAlone(call, done)
     else this.#blocked = new BlockedCommand(call, timeoutMs, this.#context, done)
   }
 

@@ -183,6 +183,13 @@ export interface ManyOperations {
   ) => void
 }
 
+/**
+ * A command as a sequence of steps. Each step yields operations that do not depend on each other,
+ * and gets a function that returns their outcomes or throws their errors. It calls that function at
+ * most once for each operation. An operation may have been executed even without such a call.
+ */
+export type Steps = Generator<readonly Operation[], void, Execute>
+
 /** A command whose operations depend on the results of earlier ones. */
 export interface AtomicCommand {
   readonly kind: 'atomic'
@@ -198,6 +205,8 @@ export interface AtomicCommand {
     reply: ReplyWriter,
     cache: Pick<Cache, 'cluster' | 'database' | 'limits'>,
   ) => void
+  /** The same as `run`, for a command whose keys need no locks if they are in several slots. */
+  readonly steps?: (args: Arguments, reply: ReplyWriter) => Steps
   /**
    * Returns the timeout of a command that blocks while its reply is null: 0 for no limit,
    * `undefined` if this call does not block. Throws `ReplyError`. In transactions and scripts, the

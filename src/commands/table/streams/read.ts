@@ -1,6 +1,5 @@
 /** XREAD and XREADGROUP: commands that read several streams, and can wait for entries. */
-import type { Execute } from '../../../cache/cache.ts'
-import { Operation } from '../../../cache/operation.ts'
+import { Operation, type Outcome } from '../../../cache/operation.ts'
 import { GroupCommand, MAX_RESULT_BYTES, refusalOf, StreamCommand, StringReader } from '../../../collections/index.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { CacheError, ERRORS } from '../../../model/errors.ts'
@@ -12,8 +11,8 @@ import type { ReplyWriter } from '../../reply-writer.ts'
 import { integerArgument, parseInteger } from '../arguments/integer-argument.ts'
 import { adjacentId, HIGHEST_ID, idArgument, LOWEST_ID } from '../arguments/stream-id-argument.ts'
 import { COUNTED_KEYS, reads, updates } from '../builders.ts'
-import { MAX_TIMEOUT_MS, prepareStrings, resultsOf, runCommand } from '../collections/actions.ts'
-import type { AtomicCommand, CommandRow } from '../command.ts'
+import { MAX_TIMEOUT_MS, prepareStrings, resultsOf } from '../collections/actions.ts'
+import type { AtomicCommand, CommandRow, Steps } from '../command.ts'
 import { firstStreamAt } from '../key-positions.ts'
 import { ALL } from './entries.ts'
 import { writeEntries } from './replies.ts'
@@ -107,23 +106,39 @@ function startOf(args: Arguments, idAt: number, last: StringReader): Buffer {
   )
 }
 
+/** The parts of a command that is defined by its steps. In an atomic unit, they run at once. */
+function inSteps(steps: NonNullable<AtomicCommand['steps']>): AtomicCommand {
+  const run: AtomicCommand['run'] = (args, execute, reply) => {
+    const rest = steps(args, reply)
+    for (let step = rest.next(); !step.done; ) step = rest.next(execute)
+  }
+  return { kind: 'atomic', run, steps }
+}
+
+function* readSteps(args: Arguments, reply: ReplyWriter): Steps {
+  const { count, keysAt, streams } = readOptions(args)
+  const lasts = Array.from({ length: streams }, (_, i) => prepareLast(args, keysAt + i, keysAt + streams + i))
+  const lastOf = yield lasts
+  const ranges = lasts.map((last, i) => {
+    // Read the key before parsing its ID, because Redis reports a wrong type first.
+    const first = adjacentId(startOf(args, keysAt + streams + i, resultsOf(lastOf(last))), 1n)
+    return first && prepareStrings(args, new Operation(), keysAt + i, StreamCommand.Range, first, HIGHEST_ID, count)
+  })
+  const outcomeOf = yield ranges.filter((range) => range !== null)
+  const found: Found = []
+  let bytes = 0
+  for (const [i, range] of ranges.entries()) {
+    const entries = range && resultsOf(outcomeOf(range))
+    if (!entries?.hasMore) continue
+    bytes += entries.remainingBytes
+    if (bytes > MAX_RESULT_BYTES) throw new CacheError('MESSAGE_TOO_LARGE', ERRORS.MESSAGE_TOO_LARGE.meaning)
+    found.push([keysAt + i, Buffer.from(entries.rest())])
+  }
+  writeFound(reply, args, found)
+}
+
 const read: AtomicCommand = {
-  kind: 'atomic',
-  run: (args, execute, reply) => {
-    const { count, keysAt, streams } = readOptions(args)
-    const found: Found = []
-    let bytes = 0
-    for (let i = keysAt; i < keysAt + streams; i++) {
-      // Read the key before parsing its ID, because Redis reports a wrong type first.
-      const first = adjacentId(startOf(args, i + streams, resultsOf(execute(prepareLast(args, i, i + streams)))), 1n)
-      const entries = first && runCommand(execute, args, i, StreamCommand.Range, first, HIGHEST_ID, count)
-      if (!entries?.hasMore) continue
-      bytes += entries.remainingBytes
-      if (bytes > MAX_RESULT_BYTES) throw new CacheError('MESSAGE_TOO_LARGE', ERRORS.MESSAGE_TOO_LARGE.meaning)
-      found.push([i, Buffer.from(entries.rest())])
-    }
-    writeFound(reply, args, found)
-  },
+  ...inSteps(readSteps),
   timeoutMs: (args) => readOptions(args).timeoutMs,
   pin: (args, { cache, clock }, done) => {
     const { keysAt, streams } = readOptions(args)
@@ -147,12 +162,10 @@ const read: AtomicCommand = {
  * Checks that the stream has the group, and parses the ID of XREADGROUP. Returns `null` for `>`,
  * which reads new entries.
  */
-function checkedStart(args: Arguments, execute: Execute, keyAt: number, options: ReadOptions): Buffer | null {
+function checkedStart(args: Arguments, checked: Outcome, keyAt: number, options: ReadOptions): Buffer | null {
   const { groupAt, streams } = options
   const idAt = keyAt + streams
-  if (
-    refusalOf(execute(prepareStrings(args, new Operation(), keyAt, GroupCommand.Check, args.bytes(groupAt)))) !== null
-  ) {
+  if (refusalOf(checked) !== null) {
     const [key, group] = [args.text(keyAt, 'latin1'), args.text(groupAt, 'latin1')]
     const text = `NOGROUP No such key '${key}' or consumer group '${group}' in XREADGROUP with GROUP option`
     throw new ReplyError(text, 'latin1')
@@ -164,35 +177,46 @@ function checkedStart(args: Arguments, execute: Execute, keyAt: number, options:
   )
 }
 
-const readGroup: AtomicCommand = {
-  kind: 'atomic',
-  run: (args, execute, reply) => {
-    const options = readOptions(args)
-    const { count, groupAt, isAcknowledged, keysAt, streams } = options
-    const starts = Array.from({ length: streams }, (_, i) => checkedStart(args, execute, keysAt + i, options))
-    const common = [NO_BYTES, args.bytes(groupAt), args.bytes(groupAt + 1), count]
-    const found: Found = []
-    let leftBytes = MAX_RESULT_BYTES
-    for (const [i, start] of starts.entries()) {
-      const [code, last] =
-        start === null ? [GroupCommand.Read, Number(isAcknowledged)] : [GroupCommand.ReadAgain, start]
-      const operation = prepareStrings(args, new Operation(), keysAt + i, code, ...common, last)
-      if (leftBytes < MAX_RESULT_BYTES) operation.maxResultBytes = leftBytes
-      try {
-        const entries = resultsOf(execute(operation))
-        if (start === null && !entries.hasMore) continue
-        leftBytes -= entries.remainingBytes
-        found.push([keysAt + i, Buffer.from(entries.rest())])
-      } catch (error) {
-        // Reading this stream has failed, which leaves it unchanged. But if XREADGROUP has already
-        // marked entries of earlier streams as delivered, reply with those entries instead of the
-        // error. Otherwise the consumer would never see them.
-        if (leftBytes === MAX_RESULT_BYTES || !(error instanceof CacheError)) throw error
-        break
-      }
+function* readGroupSteps(args: Arguments, reply: ReplyWriter): Steps {
+  const options = readOptions(args)
+  const { count, groupAt, isAcknowledged, keysAt, streams } = options
+  const checks = Array.from({ length: streams }, (_, i) =>
+    prepareStrings(args, new Operation(), keysAt + i, GroupCommand.Check, args.bytes(groupAt)),
+  )
+  const checkOf = yield checks
+  const starts = checks.map((check, i) => checkedStart(args, checkOf(check), keysAt + i, options))
+  const common = [NO_BYTES, args.bytes(groupAt), args.bytes(groupAt + 1), count]
+  const operations = starts.map((start, i) => {
+    const [code, last] = start === null ? [GroupCommand.Read, Number(isAcknowledged)] : [GroupCommand.ReadAgain, start]
+    return prepareStrings(args, new Operation(), keysAt + i, code, ...common, last)
+  })
+  const outcomeOf = yield operations
+  const found: Found = []
+  let leftBytes = MAX_RESULT_BYTES
+  let failure: CacheError | null = null
+  for (const [i, operation] of operations.entries()) {
+    if (leftBytes < MAX_RESULT_BYTES) operation.maxResultBytes = leftBytes
+    try {
+      const outcome = outcomeOf(operation)
+      // Without locks, the group may have been destroyed since the check.
+      if (refusalOf(outcome) !== null) continue
+      const entries = resultsOf(outcome)
+      if (starts[i] === null && !entries.hasMore) continue
+      leftBytes -= entries.remainingBytes
+      found.push([keysAt + i, Buffer.from(entries.rest())])
+    } catch (error) {
+      if (!(error instanceof CacheError) || error.row.touched !== 'no') throw error
+      failure ??= error
     }
-    writeFound(reply, args, found)
-  },
+  }
+  // A stream that could not be read is unchanged. If entries of other streams are marked as
+  // delivered, reply with those instead of the error. Otherwise the consumer would never see them.
+  if (failure !== null && leftBytes === MAX_RESULT_BYTES) throw failure
+  writeFound(reply, args, found)
+}
+
+const readGroup: AtomicCommand = {
+  ...inSteps(readGroupSteps),
   timeoutMs: (args) => readOptions(args).timeoutMs,
   group: (args) => args.text(readOptions(args).groupAt, 'latin1'),
 }
