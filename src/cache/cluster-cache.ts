@@ -319,14 +319,19 @@ export class ClusterCache {
      * decision.
      */
     let admission: UnitAdmission | null = null
+    const runCounted = (operation: Operation): Outcome => {
+      const outcome = entries.runInUnit(operation)
+      this.#counters.count(operation.code)
+      this.#counters.countHit(operation.code, outcome)
+      return outcome
+    }
     const execute = (operation: Operation): Outcome => {
       operation.origin = origin
       const refusal = this.check.refusalOf(operation)
       if (refusal !== null) throw refusal
-      this.#counters.count(operation.code)
-      if (admission === null) return entries.runInUnit(operation)
+      if (admission === null) return runCounted(operation)
       return unit.run(admission, () => {
-        const outcome = entries.runInUnit(operation)
+        const outcome = runCounted(operation)
         admission = unit.admission
         return outcome
       })

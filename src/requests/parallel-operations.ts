@@ -130,7 +130,7 @@ export function executeAsUnits(
  * Groups the operations by slot, and executes each group as one transaction, independently of the
  * other groups. `done` gets one error per operation, which is `null` if the operation succeeded.
  */
-export function executeBySlot(
+function executeBySlot(
   cache: Cache,
   clock: Clock,
   operations: readonly Operation[],

@@ -448,7 +448,10 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
         commands: [command],
       })
     },
-    decode: (bytes) => atomic.decodeRequest(new ByteReader(bytes, 1), (script) => script),
+    decode: (bytes) => {
+      const request = atomic.decodeRequest(new ByteReader(bytes, 1), (script) => script)
+      return { ...request, commands: [...request.commands] }
+    },
   },
   'function: replies': {
     encode: () => atomic.encodeResult([text('+OK')]),

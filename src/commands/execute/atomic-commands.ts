@@ -1,8 +1,8 @@
 /**
  * Atomic commands: executes commands together and without interruption, as one atomic request of
  * the cache. This is needed for commands whose operations depend on earlier results, such as LMOVE,
- * and for transactions with such a command or a script. If all keys are in one slot, the commands
- * are sent to the primary of that slot, in this wire format:
+ * and for transactions that are long or have such a command or a script. If all keys are in one
+ * slot, the commands are sent to the primary of that slot, in this wire format:
  *
  *     request   u8 2 | u8 protocol | u16 watches x (block key | u48 ms | u16 counter |
  *               text writer) | u32 commands x command
@@ -11,6 +11,7 @@
  */
 import type { Cache, Execute } from '../../cache/cache.ts'
 import { AckMode, Condition, copyOutcome, Op, Operation, type Outcome, operationRow } from '../../cache/operation.ts'
+import { MAX_LOCKED_KEYS } from '../../cache/options.ts'
 import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
@@ -24,7 +25,7 @@ import { Arguments, argumentsOf } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
 import type { Protocol, ReplyWriter } from '../reply-writer.ts'
 import type { PreparedScript, ScriptUnit, Session, Watch } from '../session/session.ts'
-import type { SavedOutcome } from '../table/command.ts'
+import type { OneOperation, SavedOutcome } from '../table/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../table/command-table.ts'
 import { keyAfter } from '../table/key-positions.ts'
 import { errorText, NO_ROOM_FOR_REPLY, outcomeBytes, writeCacheError } from '../table/outcome-reply.ts'
@@ -90,7 +91,7 @@ interface Step extends Pick<UnitCommand, 'args' | 'database'> {
 
 interface Request {
   readonly protocol: Protocol
-  readonly commands: readonly Step[]
+  readonly commands: Iterable<Step> & { readonly length: number }
   readonly watches: readonly Watch[]
 }
 
@@ -167,7 +168,7 @@ export class AtomicCommands {
     const { session, commands, watches } = call
     const { cache } = session
     const { room } = session.control
-    const keys = call.route === undefined ? commands.flatMap(storedKeysOf) : [call.route]
+    const keys = call.route === undefined ? keysToLock(commands) : [call.route]
     for (const { key } of watches) keys.push(key)
     if (commands.some(({ command }) => command.writes)) {
       session.writes(cache)
@@ -243,7 +244,7 @@ export class AtomicCommands {
     const reply = new CommandReply(protocol)
     const time = { startedMs: null }
     let leftBytes = MAX_UNIT_RESULT_BYTES - commands.length * SHORT_REPLY_BYTES
-    return commands.map(({ command, args, database, script }) => {
+    return Array.from(commands, ({ command, args, database, script }) => {
       let hasWritten = false
       const execute: Execute = (operation) => {
         if (database !== unit.database) operation.storeKeys(database)
@@ -304,7 +305,7 @@ function keysOf({ command, args }: Pick<UnitCommand, 'command' | 'args'>): Buffe
  * COPY, the list includes the destination key in the other database. For a script without keys, it
  * holds one empty key, which routes the script to the slot of its database.
  */
-export function storedKeysOf(one: UnitCommand): Buffer[] {
+function storedKeysOf(one: UnitCommand): Buffer[] {
   const keys = keysOf(one).map((key) => storedKey(one.database, key))
   if (keys.length === 0 && one.script !== undefined) return [storedKey(one.database, NO_BYTES)]
   const { action, name } = one.command
@@ -316,6 +317,23 @@ export function storedKeysOf(one: UnitCommand): Buffer[] {
   } catch (error) {
     // Ignore invalid arguments here: the command reports them when it is executed.
     if (!(error instanceof ReplyError)) throw error
+  }
+  return keys
+}
+
+/**
+ * Returns the keys of all commands. Beyond the number that can be locked, only their slots matter,
+ * so one key stands for each further slot.
+ */
+function keysToLock(commands: readonly UnitCommand[]): Buffer[] {
+  const keys: Buffer[] = []
+  const slots = new Set<number>()
+  for (const command of commands) {
+    for (const key of storedKeysOf(command)) {
+      const slot = slotOf(key)
+      if (keys.length <= MAX_LOCKED_KEYS || !slots.has(slot)) keys.push(key)
+      slots.add(slot)
+    }
   }
   return keys
 }
@@ -369,10 +387,7 @@ export function executeCommand(
   } else if (action.kind === 'one') {
     const operation = new Operation()
     action.prepare(args, operation)
-    const outcome = execute(operation)
-    if (outcome.error !== null)
-      reply.error(errorText(new CacheError(outcome.error, ERRORS[outcome.error].meaning), operation.code))
-    else action.writeReply(reply, outcome, args, action.needsTime === true ? (outcome.nowMs ?? cache.nowMs) : 0)
+    writeOutcome(reply, action, operation.code, execute(operation), args, cache)
   } else if (action.kind === 'many') {
     const operations = action.prepare(args, cache.limits)
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
@@ -388,6 +403,19 @@ export function executeCommand(
     }
     action.writeReply(reply, outcomes, args)
   }
+}
+
+/** Writes the reply of a command with one operation, or the error of its outcome. */
+export function writeOutcome(
+  reply: ReplyWriter,
+  action: OneOperation,
+  code: Op,
+  outcome: Outcome,
+  args: Arguments,
+  cache: Cache,
+): void {
+  if (outcome.error !== null) reply.error(errorText(new CacheError(outcome.error, ERRORS[outcome.error].meaning), code))
+  else action.writeReply(reply, outcome, args, action.needsTime === true ? (outcome.nowMs ?? cache.nowMs) : 0)
 }
 
 /** Returns an operation that checks that a watched key still has the version that WATCH saw. */
@@ -417,8 +445,13 @@ export function decodeRequest(reader: ByteReader, serveScript: ServeScript): Req
   const watches: Watch[] = []
   for (let left = reader.u16(); left > 0; left--)
     watches.push({ key: reader.block(), ms: reader.u48(), counter: reader.u16(), writer: reader.text() })
-  const commands: Step[] = []
-  for (let left = reader.u32(); left > 0; left--) {
+  const length = reader.u32()
+  return { protocol, watches, commands: { length, [Symbol.iterator]: () => decodeSteps(reader, length, serveScript) } }
+}
+
+/** Decodes each command when it is executed, because its objects are far larger than its bytes. */
+function* decodeSteps(reader: ByteReader, count: number, serveScript: ServeScript): Generator<Step> {
+  for (let left = count; left > 0; left--) {
     const database = reader.u8()
     if (database >= DATABASES) throw new MalformedError(`there is no database ${database}`)
     const script = reader.block()
@@ -431,9 +464,8 @@ export function decodeRequest(reader: ByteReader, serveScript: ServeScript): Req
     }
     const keys = (): Buffer[] => args.words()
     const run = (unit: ScriptUnit): Buffer => serveScript(script, keys(), unit)
-    commands.push(script.length === 0 ? { args, database } : { args, database, script: { run } })
+    yield script.length === 0 ? { args, database } : { args, database, script: { run } }
   }
-  return { protocol, watches, commands }
 }
 
 export function encodeResult(result: Result): Buffer {

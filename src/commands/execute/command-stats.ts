@@ -38,6 +38,8 @@ export class CommandStats {
   readonly #pendingIds: number[] = []
   #pendingTotal = 0
   #measuring = false
+  /** See `RespStats.splitTransactionsTotal`. */
+  splitTransactionsTotal = 0
   /** The time at which the current measurement began, by `Clock.now`. */
   startedMs = 0
   /**

@@ -403,7 +403,10 @@ export class Dispatcher {
       atomic: this.#context.atomic,
       count: ({ id }) => this.#commandStats.count(id),
       runDirect: (queued, reply, done) => this.#directInTransaction(queued, reply, done),
-      done: () => later.finish(),
+      done: (wasSplit) => {
+        if (wasSplit) this.#commandStats.splitTransactionsTotal++
+        later.finish()
+      },
     }).run()
   }
 

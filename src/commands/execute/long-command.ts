@@ -65,9 +65,9 @@ export class LongCommand {
    * Splits the command into smaller commands and yields them, keeping the keys in their original
    * order.
    */
-  *inOrder(): Generator<Arguments> {
-    for (let from = 0; from < this.keys; from += PART_KEYS)
-      yield this.#part(Array.from({ length: Math.min(PART_KEYS, this.keys - from) }, (_, i) => from + i))
+  *inOrder(partKeys: number = PART_KEYS): Generator<Arguments> {
+    for (let from = 0; from < this.keys; from += partKeys)
+      yield this.#part(Array.from({ length: Math.min(partKeys, this.keys - from) }, (_, i) => from + i))
   }
 
   /**

@@ -337,6 +337,7 @@ export class RespServer {
       evictedTotal: this.#options.clientMemory.evictedTotal,
       idleKillsTotal: this.#counters.idleKills,
       halfRequestKillsTotal: this.#counters.halfRequestKills,
+      splitTransactionsTotal: this.#commandStats.splitTransactionsTotal,
       redirectsTotal: this.#redirects.redirectsTotal,
       protocolErrorsTotal: this.#counters.protocolErrors,
       messagesTotal: this.#pubsub.deliveredTotal,

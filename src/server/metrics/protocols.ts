@@ -192,6 +192,11 @@ export function registerProtocolMetrics(
     () => read().resp.redirectsTotal,
   )
   counter(
+    'resp_split_transactions_total',
+    'Transactions (MULTI) that were executed slot by slot, so that other clients could see a part of them.',
+    () => read().resp.splitTransactionsTotal,
+  )
+  counter(
     'resp_protocol_errors_total',
     'Redis connections closed because their input was invalid.',
     () => read().resp.protocolErrorsTotal,

@@ -1,6 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cache } from '../../../src/cache/cache.ts'
+import { MAX_OPERATIONS } from '../../../src/commands/execute/transaction-unit.ts'
 import { CacheError } from '../../../src/model/errors.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { until } from '../../support/until.ts'
@@ -224,6 +225,31 @@ test('in a cluster, a command that needs several slots, or a watched key, makes 
   )
   assert.equal(transactions, ['a c d c d b', 'b b c'])
 })
+
+for (const slots of [1, 8]) {
+  test(`a long transaction on ${slots} slots has few operations at a time, and is counted if split`, async () => {
+    const real = localCache().cache
+    let [open, most] = [0, 0]
+    const transact: Cache['transact'] = (operations, each, done) => {
+      open += operations.length
+      most = Math.max(most, open)
+      setImmediate(() => {
+        open -= operations.length
+        real.transact(operations, each, done)
+      })
+    }
+    const running = await start({ cache: withCluster(withMethod(real, 'transact', transact), { alone: false }) })
+    const client = await running.client()
+    const all = Array.from({ length: 2 * MAX_OPERATIONS }, (_, i) => i)
+    const counts = all.map((i) => `:${Math.floor(i / slots) + 1}\r\n`).join('')
+    await client.ask(
+      `MULTI\n${all.map((i) => `INCR ${i % slots}\n`).join('')}EXEC`,
+      `+OK\r\n${'+QUEUED\r\n'.repeat(all.length)}*${all.length}\r\n${counts}`,
+    )
+    assert.ok(most <= MAX_OPERATIONS, `${most} operations`)
+    assert.is(running.resp.stats().splitTransactionsTotal, slots === 1 ? 0 : 1)
+  })
+}
 
 test('RESET ends a transaction', async () => {
   const client = await (await start()).client()

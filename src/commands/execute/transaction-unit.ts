@@ -1,0 +1,269 @@
+/**
+ * Transaction unit: executes queued commands together, and keeps their replies.
+ *
+ * In a cluster, a unit with keys in several slots is executed slot by slot, provided that no key is
+ * watched and no command needs two slots. A command such as MSET is then split into one for each
+ * key. If a slot fails, each command on that slot gets the error as its reply.
+ *
+ * The commands of a slot run as a list of operations if that list is short and known in advance.
+ * Such a list can be read at a replica, and some can be resent. All others run as atomic commands,
+ * which create one operation at a time. So the number of operations in memory is bounded.
+ */
+import { copyOutcome, Op, Operation, type Outcome } from '../../cache/operation.ts'
+import { SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
+import { NO_BYTES } from '../../lib/bytes.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { garbage } from '../../lib/garbage.ts'
+import { CacheError } from '../../model/errors.ts'
+import { slotOf } from '../../model/slot.ts'
+import { beginEach, worstOf } from '../../requests/parallel-operations.ts'
+import { ReplyError } from '../reply-error.ts'
+import type { ReplyWriter } from '../reply-writer.ts'
+import type { Session, Watch } from '../session/session.ts'
+import type { SavedOutcome } from '../table/command.ts'
+import { CROSS_SLOT, errorText, outcomeBytes } from '../table/outcome-reply.ts'
+import { type AtomicCommands, requirement, slotOfCommand, type UnitCommand, writeOutcome } from './atomic-commands.ts'
+import { CommandReply } from './command-reply.ts'
+import { LongCommand } from './long-command.ts'
+
+/**
+ * The limit for the operations of one unit that exist at a time. Each takes about 1 KiB of the heap
+ * with its outcome. Lower: a long transaction over many slots needs more round trips.
+ */
+export const MAX_OPERATIONS = 512
+
+const NOTHING_DELETED = Buffer.from(':0\r\n')
+/** Encodes the replies of all units, each of them synchronously. */
+const encoder = new CommandReply()
+
+/** A command of a unit, and what has become of it. */
+export interface Step extends UnitCommand {
+  /** The command's first operation, on which the wording of some errors depends. */
+  code: Op
+  /** The reply, a function that writes it, or why the command's slot could not be served. */
+  result: Buffer | ((reply: ReplyWriter) => void) | CacheError
+}
+
+export interface UnitOptions {
+  /** The session of the client. A queued SELECT changes its database during the transaction. */
+  readonly session: Session
+  readonly clock: Clock
+  /** Receives the whole reply of EXEC. */
+  readonly reply: ReplyWriter
+  /** Whether the transaction may have keys of several slots. False for Redis Cluster clients. */
+  readonly severalSlots: boolean
+  /** Applies the settings of the connection (ack, no-touch, max-stale) to an operation. */
+  readonly adapt: (operation: Operation) => void
+  readonly atomic: AtomicCommands
+}
+
+/** Why commands have no replies: an error, or a change of a watched key. `null` if they have. */
+type Failure = CacheError | 'changed' | null
+
+export class TransactionUnit {
+  readonly #options: UnitOptions
+  readonly #watches: readonly Watch[]
+  readonly #hold: (bytes: number) => void
+  /** True if the unit is executed slot by slot, so that other clients can see a part of it. */
+  isSplit = false
+
+  /** `hold` is told the size of each result that is kept. */
+  constructor(options: UnitOptions, watches: readonly Watch[], hold: (bytes: number) => void) {
+    this.#options = options
+    this.#watches = watches
+    this.#hold = hold
+  }
+
+  /** Executes the steps and sets their results. `done` gets a failure that concerns them all. */
+  run(steps: readonly Step[], done: (failure: Failure) => void): void {
+    const { session, severalSlots } = this.#options
+    if (session.cache.cluster.alone || this.#isOnOneSlot(steps)) this.#runTogether(steps, done)
+    else if (!severalSlots) done(fail(steps, new CacheError('CROSS_SLOT', CROSS_SLOT)))
+    else if (this.#watches.length > 0 || steps.some(needsLocks)) this.#runTogether(steps, done)
+    else this.#runBySlot(steps, () => done(null))
+  }
+
+  #isOnOneSlot(steps: readonly Step[]): boolean {
+    let first: number | null = null
+    const isFirst = (slot: number | null): boolean => {
+      first ??= slot
+      return slot !== null && slot === first
+    }
+    return steps.every((step) => isFirst(slotOfCommand(step))) && this.#watches.every(({ key }) => isFirst(slotOf(key)))
+  }
+
+  #runBySlot(steps: readonly Step[], done: () => void): void {
+    this.isSplit = true
+    const parts = steps.flatMap((step) => (slotOfCommand(step) === null ? this.#byKey(step) : step))
+    const groups = [...Map.groupBy(parts, slotOfCommand).values()]
+    let open = 0
+    const begin = (index: number, onFinish: () => void): boolean => {
+      const group = groups[index] as Step[]
+      const size = sizeOf(group)
+      if (open > 0 && open + size > MAX_OPERATIONS) return false
+      open += size
+      this.#runTogether(group, () => {
+        open -= size
+        onFinish()
+      })
+      return true
+    }
+    beginEach(this.#options.clock, groups.length, begin, done)
+  }
+
+  /** Splits a command such as MGET into one for each key. Its result joins their replies. */
+  #byKey(step: Step): Step[] {
+    const { command, args, database } = step
+    try {
+      const whole = new LongCommand(command, args, this.#options.session.cache.limits)
+      const parts = Array.from(whole.inOrder(1), (part) => stepOf(command, part, database))
+      step.result = (reply) => {
+        const error = worstOf(parts.map(({ result }) => (result instanceof CacheError ? result : null)))
+        if (error === null) {
+          for (const part of parts) if (!whole.add(this.#encode((writer) => writeResult(writer, part)))) break
+          whole.writeReply(reply)
+        } else {
+          const partly = parts.some(({ result }) => Buffer.isBuffer(result) && !result.equals(NOTHING_DELETED))
+          reply.error(errorText(error, Op.Get, command.writes && partly))
+        }
+      }
+      return parts
+    } catch (error) {
+      this.#refuse(step, error)
+      return []
+    }
+  }
+
+  #runTogether(steps: readonly Step[], done: (failure: Failure) => void): void {
+    if (steps.every(hasFixedOperations) && sizeOf(steps) <= MAX_OPERATIONS) {
+      this.#runOperations(steps, done)
+      return
+    }
+    const { session, reply, atomic } = this.#options
+    atomic.run({ session, protocol: reply.protocol, commands: steps, watches: this.#watches }, (error, replies) => {
+      for (const [i, bytes] of replies?.entries() ?? []) {
+        this.#hold(bytes.length)
+        ;(steps[i] as Step).result = bytes
+      }
+      if (error !== null) done(fail(steps, error))
+      else done(replies === null ? 'changed' : null)
+    })
+  }
+
+  #runOperations(steps: readonly Step[], done: (failure: Failure) => void): void {
+    const { cache, barrier } = this.#options.session
+    const required = this.#watches.map(requirement)
+    const lists = steps.map((step) => this.#prepare(step))
+    const operations = required.concat(...lists)
+    for (const [i, operation] of required.entries()) operation.skipCount = operations.length - i - 1
+    const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
+    const save = barrier.around((index: number, outcome: Outcome) => {
+      outcomes[index] = copyOutcome(outcome)
+      this.#hold(outcomeBytes(outcome))
+    })
+    const finish = barrier.around((error: CacheError | null) => {
+      if (error !== null) done(fail(steps, error))
+      else if (required.some((_, i) => outcomes[i]?.requirementMet === false)) done('changed')
+      else {
+        let at = required.length
+        for (const [i, list] of lists.entries()) {
+          if (list.length > 0) this.#keep(steps[i] as Step, outcomes.slice(at, at + list.length))
+          at += list.length
+        }
+        done(null)
+      }
+    })
+    if (!this.isSplit || operations.length !== 1) {
+      cache.transact(operations, save, finish)
+      return
+    }
+    // A lone operation needs no transaction, and `execute` can forward it in a batch with others.
+    cache.execute(operations[0] as Operation, (error, outcome) => {
+      if (outcome !== null) save(0, outcome)
+      finish(error)
+    })
+  }
+
+  /** Returns the operations of a command. If its arguments are invalid, it has none. */
+  #prepare(step: Step): Operation[] {
+    const { session, adapt } = this.#options
+    const { command, args, database } = step
+    const { action } = command
+    try {
+      const operations = action.kind === 'many' ? action.prepare(args, session.cache.limits) : [new Operation()]
+      if (action.kind === 'one') action.prepare(args, operations[0] as Operation)
+      for (const operation of operations) {
+        if (database !== session.database) operation.storeKeys(database)
+        adapt(operation)
+      }
+      step.code = operations[0]?.code ?? Op.Get
+      return operations
+    } catch (error) {
+      this.#refuse(step, error)
+      return []
+    }
+  }
+
+  #refuse(step: Step, error: unknown): void {
+    if (!(error instanceof ReplyError)) throw error
+    step.result = this.#encode((reply) => reply.error(error.message, error.encoding))
+  }
+
+  /** Sets the result. A split unit may be long, so it keeps small replies instead of outcomes. */
+  #keep(step: Step, outcomes: readonly (SavedOutcome | null)[]): void {
+    const { action } = step.command
+    const write = (reply: ReplyWriter): void => {
+      if (action.kind === 'many') action.writeReply(reply, outcomes, step.args)
+      if (action.kind !== 'one') return
+      const outcome = outcomes[0] as SavedOutcome
+      writeOutcome(reply, action, step.code, outcome, step.args, this.#options.session.cache)
+      // Free the memory of a large value right away instead of waiting for garbage collection.
+      // That is safe because the value is a private copy, and it can be a whole collection.
+      if (outcome.entry !== null && isLarge(outcome)) garbage.discard(outcome.entry.value.buffer)
+    }
+    step.result = this.isSplit && !outcomes.some(isLarge) ? this.#encode(write) : write
+  }
+
+  #encode(write: (reply: ReplyWriter) => void): Buffer {
+    // Drop what an earlier exception may have left.
+    encoder.toBuffer()
+    write(encoder.open(this.#options.reply.protocol).writer)
+    return encoder.toOwnBuffer()
+  }
+}
+
+export function stepOf(command: Step['command'], args: Step['args'], database: number): Step {
+  return { command, args, database, code: Op.Get, result: NO_BYTES }
+}
+
+/** Writes the reply of a command whose unit has been executed. */
+export function writeResult(reply: ReplyWriter, { result, code, script }: Step): void {
+  if (result instanceof CacheError) reply.error(errorText(result, code))
+  else if (typeof result === 'function') result(reply)
+  else reply.encoded(result, script !== undefined)
+}
+
+function fail(steps: readonly Step[], error: CacheError): CacheError {
+  for (const step of steps) if (step.result === NO_BYTES) step.result = error
+  return error
+}
+
+function isLarge(outcome: Outcome | null): boolean {
+  return outcome !== null && outcomeBytes(outcome) > SMALL_RESULT_BYTES
+}
+
+function hasFixedOperations({ command: { action } }: Step): boolean {
+  return action.kind === 'one' || action.kind === 'many'
+}
+
+/** Whether the command keeps its unit from being executed slot by slot. */
+function needsLocks(step: Step): boolean {
+  const { action } = step.command
+  if (action.kind === 'many' && !action.atomic) return false
+  return action.kind === 'atomic' || slotOfCommand(step) === null
+}
+
+/** Estimates the number of operations. */
+function sizeOf(steps: readonly Step[]): number {
+  return steps.reduce((sum, { command, args }) => sum + (command.action.kind === 'many' ? args.count - 1 : 1), 0)
+}
