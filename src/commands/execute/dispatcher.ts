@@ -229,7 +229,7 @@ export class Dispatcher {
    */
   execute(args: Arguments): boolean {
     this.#isPaused = false
-    const command = this.#table.find(args)
+    const command = this.#table.find(args)?.formFor(args.count)
     if (
       this.#unrestricted &&
       command !== undefined &&

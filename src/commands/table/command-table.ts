@@ -49,6 +49,7 @@ export class ResolvedCommand {
   /** True if the command is in the ACL category `dangerous`. */
   readonly dangerous: boolean
   readonly subcommands: readonly ResolvedCommand[]
+  readonly #withOneKey: ResolvedCommand
 
   constructor(row: CommandRow, id: number, container: string | null, subcommands: readonly ResolvedCommand[]) {
     this.row = row
@@ -63,6 +64,13 @@ export class ResolvedCommand {
     this.isCheap = row.action.kind === 'one' && (!this.writes || row.group === 'string')
     this.dangerous = row.flags.includes('admin') || row.categories?.includes('dangerous') === true
     this.subcommands = subcommands
+    const action = row.action.kind === 'many' ? row.action.withOneKey : undefined
+    this.#withOneKey = action === undefined ? this : new ResolvedCommand({ ...row, action }, id, container, [])
+  }
+
+  /** Returns the form of the command for `count` arguments. See `ManyOperations.withOneKey`. */
+  formFor(count: number): ResolvedCommand {
+    return count === 2 ? this.#withOneKey : this
   }
 
   accepts(count: number): boolean {
@@ -128,7 +136,7 @@ export class CommandTable {
   isOpenTo(user: User): boolean {
     let open = this.#open.get(user)
     if (open === undefined) {
-      open = user.usesAllKeys && this.all.every(({ action, name }) => action.kind !== 'one' || user.mayRun(name))
+      open = user.usesAllKeys && this.all.every((one) => one.formFor(2).action.kind !== 'one' || user.mayRun(one.name))
       this.#open.set(user, open)
     }
     return open

@@ -165,6 +165,8 @@ export interface ManyOperations {
    * `key-batch.ts`.
    */
   readonly plain?: PlainAccess
+  /** The same command with a single key. It need not wait for the client's earlier commands. */
+  readonly withOneKey?: OneOperation
   /**
    * Returns the command's operations, which may refer to the bytes of the arguments without copying
    * them. Throws `ReplyError`. A non-atomic write such as MSET checks all its arguments against

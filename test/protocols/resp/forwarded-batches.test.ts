@@ -62,6 +62,14 @@ test('parsed input is not parsed again when the rest of a request arrives', asyn
   }
 })
 
+test('DEL and EXISTS with one key do not wait for earlier replies', async () => {
+  const { held, client } = await startHeld()
+  client.send(sent('SET near 1', 'DEL far1', 'EXISTS far2', 'EXISTS near', 'DEL near', 'UNLINK far3'))
+  await until(() => held.keys().length === 3, 'all are asked for')
+  for (const key of ['far3', 'far2', 'far1']) held.release(key)
+  await client.expect('+OK\r\n:0\r\n:0\r\n:1\r\n:1\r\n:0\r\n')
+})
+
 test('each request is counted once', async () => {
   const { held, server, client } = await startHeld()
   client.send(sent('SET far1 1', 'SET near 2', 'GET far2', 'GET near'))

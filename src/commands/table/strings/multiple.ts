@@ -23,6 +23,13 @@ function counting(code: Op, flags: Flags, counts: (outcome: Outcome) => boolean)
     kind: 'many',
     atomic: false,
     prepare: (args) => onEach(args, code, flags),
+    withOneKey: {
+      kind: 'one',
+      prepare: (args, operation) => {
+        on(operation, code, args, 1).flags = flags
+      },
+      writeReply: (reply, outcome) => reply.integer(counts(outcome) ? 1 : 0),
+    },
     writeReply: (reply, outcomes) => {
       if (repliedWithFailure(reply, outcomes, code)) return
       reply.integer(outcomes.reduce((count, outcome) => (outcome !== null && counts(outcome) ? count + 1 : count), 0))
