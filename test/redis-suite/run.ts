@@ -4,6 +4,8 @@
  * `git clone --branch 7.2.6 https://github.com/redis/redis`. Needs `tclsh`. Takes some minutes.
  *
  * `--units multi,scan` runs some of the units, and `--verbose` prints the output of the suite.
+ * `--cluster sharded` or `--cluster unsharded` starts three members and tests one that forwards.
+ * The further failures that are expected then are in forwarded.md.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -11,13 +13,13 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os'
 import { text } from 'node:stream/consumers'
 import { parseArgs } from 'node:util'
+import { forwardingPort, threeMembers } from '../support/forwarding-member.ts'
 import { Processes } from '../support/processes.ts'
 
 const UNITS =
   'type/string type/incr type/list type/list-2 type/list-3 type/set type/hash type/zset type/stream type/stream-cgroups sort dump bitops bitfield keyspace expire scan protocol multi quit pubsub tracking info querybuf introspection scripting'.split(
     ' ',
   )
-const KNOWN_FAILURES = new URL('known-failures.md', import.meta.url)
 
 /** Tests that need replicas, DEBUG or much memory are not run. */
 const SUITE_FLAGS = ['--durable', '--ignore-encoding', '--ignore-digest', '--dont-clean', '--timeout', '300']
@@ -30,6 +32,15 @@ const SKIPPED = [
   'Script ACL check',
   // Scripts end after 500 ms, and this one needs more on a busy machine.
   'EVAL - cmsgpack pack/unpack smoke test',
+]
+
+/** In a cluster, these tests fail halfway and leave a state that breaks all later ones. */
+const SKIPPED_IN_CLUSTER = [
+  'EXEC fails if there are errors while queueing commands #2',
+  'publish to self inside script',
+  'DISCARD should not fail during OOM',
+  'reject script do not cause a Lua stack leak',
+  'flushdb tracking invalidation message is not interleaved with transaction response',
 ]
 
 /**
@@ -68,18 +79,17 @@ const PATCHES: readonly (readonly [file: string, from: string, to: string])[] = 
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { units: { type: 'string' }, verbose: { type: 'boolean', default: false } },
+  options: { cluster: { type: 'string' }, units: { type: 'string' }, verbose: { type: 'boolean', default: false } },
 })
 const [source] = positionals
-if (source === undefined) throw new Error('usage: npm run test:redis -- FOLDER [--units multi,scan] [--verbose]')
+const { cluster } = values
+if (source === undefined)
+  throw new Error('usage: npm run test:redis -- FOLDER [--cluster sharded|unsharded] [--units multi,scan] [--verbose]')
 const units = values.units?.split(',') ?? UNITS
 
 const folder = mkdtempSync(`${tmpdir()}/jackdaw-redis-suite-`)
-const processes = new Processes(['jackdaw-0'], {
-  'eviction-policy': 'noeviction',
-  'max-value-bytes': '8MiB',
-  'max-key-bytes': '65535',
-})
+const flags = { 'eviction-policy': 'noeviction', 'max-value-bytes': '8MiB', 'max-key-bytes': '65535' }
+const processes = cluster === undefined ? new Processes(['jackdaw-0'], flags) : threeMembers(cluster, flags)
 try {
   cpSync(`${source}/tests`, `${folder}/tests`, { recursive: true })
   for (const [file, from, to] of PATCHES) {
@@ -87,7 +97,9 @@ try {
     writeFileSync(path, readFileSync(path, 'utf8').replaceAll(from, to))
   }
   await processes.startAll()
-  const port = String(processes.members.get('jackdaw-0')?.respPort)
+  const port = String(
+    cluster === undefined ? processes.members.get('jackdaw-0')?.respPort : await forwardingPort(processes),
+  )
   const passed = new Set<string>()
   const failed = new Set<string>()
   for (const unit of units) await runUnit(unit, port, passed, failed)
@@ -97,9 +109,17 @@ try {
   rmSync(folder, { recursive: true })
 }
 
+function listedIn(file: string): string[] {
+  const page = readFileSync(new URL(file, import.meta.url), 'utf8')
+  return [...page.matchAll(/^- `(.*)`$/gm)].map(([, test]) => test as string)
+}
+
 /** Adds `unit: test` to one of the sets for each test. A test that occurs twice must pass twice. */
 async function runUnit(unit: string, port: string, passed: Set<string>, failed: Set<string>): Promise<void> {
-  const skipped = SKIPPED.flatMap((name) => ['--skiptest', name])
+  const skipped = [...SKIPPED, ...(cluster === undefined ? [] : SKIPPED_IN_CLUSTER)].flatMap((name) => [
+    '--skiptest',
+    name,
+  ])
   const args = [
     'tests/test_helper.tcl',
     '--host',
@@ -130,13 +150,12 @@ async function runUnit(unit: string, port: string, passed: Set<string>, failed: 
 }
 
 function report(passed: ReadonlySet<string>, failed: ReadonlySet<string>): void {
-  const known = new Set(
-    [...readFileSync(KNOWN_FAILURES, 'utf8').matchAll(/^- `(.*)`$/gm)].map(([, test]) => test as string),
-  )
-  const news = [...failed].filter((test) => !known.has(test))
-  const fixed = [...known].filter((test) => passed.has(test))
+  const known = listedIn('known-failures.md')
+  const expected = new Set(cluster === undefined ? known : [...known, ...listedIn('forwarded.md')])
+  const news = [...failed].filter((test) => !expected.has(test))
+  const fixed = cluster === undefined ? known.filter((test) => passed.has(test)) : []
   for (const test of news) console.log(`- \`${test}\``)
-  if (news.length > 0) console.log('These tests fail, but known-failures.md does not list them.\n')
+  if (news.length > 0) console.log('These tests fail, but are not listed.\n')
   for (const test of fixed) console.log(`- \`${test}\``)
   if (fixed.length > 0) console.log('These tests pass: remove them from known-failures.md.\n')
   console.log(`${passed.size} passed, ${failed.size} failed, ${news.length} of them unexpectedly`)

@@ -1,5 +1,8 @@
-/** Sends the same commands to redis-server and to Jackdaw, and compares the replies. */
-import type { RespServer } from '../../src/protocols/resp/index.ts'
+/**
+ * Sends the same commands to redis-server and to Jackdaw, and compares the replies. With
+ * `TWIN_CLUSTER=sharded` or `unsharded`, Jackdaw is one of three processes, and forwards.
+ */
+import { forwardingPort, threeMembers } from './forwarding-member.ts'
 import { localCache } from './local-cache.ts'
 import { type Argument, encodeCommand, RawClient } from './raw-resp.ts'
 import { RedisServer } from './redis-server.ts'
@@ -15,14 +18,30 @@ type Alike = (command: readonly Argument[], wanted: Buffer, answered: Buffer) =>
 
 const alikeByName: Alike = ([name], wanted, answered) => alike(likenessOf(name as Argument), [], wanted, answered)
 
+interface Server {
+  readonly port: number
+  close(): Promise<void>
+}
+
+async function startServer(): Promise<Server> {
+  const { TWIN_CLUSTER } = process.env
+  if (TWIN_CLUSTER === undefined) {
+    const server = respClient({ cache: localCache().cache })
+    return { port: await server.listen('127.0.0.1', 0), close: () => server.close(0) }
+  }
+  const processes = threeMembers(TWIN_CLUSTER)
+  await processes.startAll()
+  return { port: await forwardingPort(processes), close: () => processes.close() }
+}
+
 export class RedisTwin {
   readonly #redis: RedisServer
-  readonly #server: RespServer
+  readonly #server: Server
   readonly theirs: RawClient
   readonly ours: RawClient
   readonly #sent: string[] = []
 
-  private constructor(redis: RedisServer, server: RespServer, theirs: RawClient, ours: RawClient) {
+  private constructor(redis: RedisServer, server: Server, theirs: RawClient, ours: RawClient) {
     this.#redis = redis
     this.#server = server
     this.theirs = theirs
@@ -31,10 +50,9 @@ export class RedisTwin {
 
   static async start(protocol: 2 | 3 = 2, program?: string): Promise<RedisTwin> {
     const redis = await RedisServer.start({}, program)
-    const server = respClient({ cache: localCache().cache })
-    const port = await server.listen('127.0.0.1', 0)
+    const server = await startServer()
     const theirs = await RawClient.connect({ path: redis.path })
-    const ours = await RawClient.connect({ port, host: '127.0.0.1' })
+    const ours = await RawClient.connect({ port: server.port, host: '127.0.0.1' })
     for (const client of [theirs, ours]) await client.ask('HELLO', String(protocol))
     return new RedisTwin(redis, server, theirs, ours)
   }
@@ -67,7 +85,7 @@ export class RedisTwin {
   async close(): Promise<void> {
     this.theirs.close()
     this.ours.close()
-    await this.#server.close(0)
+    await this.#server.close()
     await this.#redis.close()
   }
 }
