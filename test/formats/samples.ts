@@ -22,6 +22,7 @@ import { NoRoomError } from '../../src/cache/response-room.ts'
 import { Arguments, argumentsOf } from '../../src/commands/arguments.ts'
 import * as atomic from '../../src/commands/execute/atomic-commands.ts'
 import { encodeRequest as encodeScript } from '../../src/commands/scripts/script-runner.ts'
+import { ReadKeys, splitReadKeys } from '../../src/commands/session/read-keys.ts'
 import { CallKind } from '../../src/generated/peer.ts'
 import { ByteReader, ByteWriter } from '../../src/lib/bytes.ts'
 import { SILENT } from '../../src/lib/logger.ts'
@@ -447,11 +448,22 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
         commands: [command],
       })
     },
-    decode: (bytes) => atomic.decodeRequest(new ByteReader(bytes, 1), (script) => script),
+    decode: (bytes) => {
+      const request = atomic.decodeRequest(new ByteReader(bytes, 1), (script) => script)
+      return { ...request, commands: [...request.commands] }
+    },
   },
   'function: replies': {
     encode: () => atomic.encodeResult([text('+OK')]),
     decode: (bytes) => atomic.decodeResult(bytes, 1),
+  },
+  'function: reply of a script with the keys that it has read': {
+    encode: () => {
+      const keys = new ReadKeys()
+      keys.remember('key')
+      return keys.prependTo(text('+OK'))
+    },
+    decode: splitReadKeys,
   },
   'function: script': {
     encode: () =>
@@ -463,6 +475,7 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
           args: [text('argument')],
           protocol: 3,
         },
+        true,
         true,
       ),
   },

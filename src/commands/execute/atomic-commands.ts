@@ -1,8 +1,8 @@
 /**
  * Atomic commands: executes commands together and without interruption, as one atomic request of
  * the cache. This is needed for commands whose operations depend on earlier results, such as LMOVE,
- * and for transactions with such a command or a script. If all keys are in one slot, the commands
- * are sent to the primary of that slot, in this wire format:
+ * and for transactions that are long or have such a command or a script. If all keys are in one
+ * slot, the commands are sent to the primary of that slot, in this wire format:
  *
  *     request   u8 2 | u8 protocol | u16 watches x (block key | u48 ms | u16 counter |
  *               text writer) | u32 commands x command
@@ -10,25 +10,28 @@
  *     result    u8 0, 1 if a watched key has changed, or 2 after an exception | block replies
  */
 import type { Cache, Execute } from '../../cache/cache.ts'
-import { AckMode, Condition, copyOutcome, Op, Operation, operationRow } from '../../cache/operation.ts'
+import { AckMode, Condition, copyOutcome, Op, Operation, type Outcome, operationRow } from '../../cache/operation.ts'
+import { MAX_LOCKED_KEYS } from '../../cache/options.ts'
 import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { CacheError, type Done, failureOf } from '../../model/errors.ts'
-import { slotOf } from '../../model/slot.ts'
+import { slotIn, slotOf } from '../../model/slot.ts'
 import { DATABASES, storedKey } from '../../model/stored-key.ts'
 import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
+import { executeInParallel } from '../../requests/parallel-operations.ts'
 import { MAX_MEMORY_BYTES } from '../../scripting/index.ts'
 import { Arguments, argumentsOf } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
 import type { Protocol, ReplyWriter } from '../reply-writer.ts'
 import type { PreparedScript, ScriptUnit, Session, Watch } from '../session/session.ts'
-import type { SavedOutcome } from '../table/command.ts'
+import type { OneOperation, SavedOutcome } from '../table/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../table/command-table.ts'
 import { keyAfter } from '../table/key-positions.ts'
 import { errorText, NO_ROOM_FOR_REPLY, outcomeBytes, writeCacheError } from '../table/outcome-reply.ts'
 import { CommandReply } from './command-reply.ts'
 import { isLong, LongCommand } from './long-command.ts'
+import { adaptTo } from './pipeline.ts'
 
 /**
  * The first byte of an atomic request between members tells its type. This value marks a list of
@@ -88,7 +91,7 @@ interface Step extends Pick<UnitCommand, 'args' | 'database'> {
 
 interface Request {
   readonly protocol: Protocol
-  readonly commands: readonly Step[]
+  readonly commands: Iterable<Step> & { readonly length: number }
   readonly watches: readonly Watch[]
 }
 
@@ -113,11 +116,59 @@ export class AtomicCommands {
     this.#logger = logger
   }
 
+  /**
+   * Executes a call of one command outside a transaction. If the command has `steps` and its keys
+   * are in several slots, each operation goes to its own primary, and no slot is locked.
+   */
+  runAlone(call: AtomicCall, done: AtomicDone): void {
+    const { session, protocol } = call
+    const { cache, clock, barrier } = session
+    const one = call.commands.at(0) as UnitCommand
+    const { action, writes } = one.command
+    if (action.kind !== 'atomic' || action.steps === undefined || cache.cluster.alone || slotOfCommand(one) !== null) {
+      this.run(call, done)
+      return
+    }
+    const reply = new CommandReply(protocol)
+    const steps = action.steps(one.args, reply.writer)
+    const outcomes = new Map<Operation, Outcome>()
+    const advance = (failure: CacheError | null): void => {
+      let operations: readonly Operation[] | null = null
+      try {
+        const step = steps.next((operation) => {
+          const outcome = outcomes.get(operation)
+          if (outcome === undefined) throw failure
+          return outcome
+        })
+        if (!step.done) operations = step.value
+      } catch (error) {
+        if (error instanceof CacheError && error.code === 'TRY_AGAIN') {
+          done(error, null)
+          return
+        }
+        writeCacheError(reply.writer, error, this.#logger)
+      }
+      if (operations === null) done(null, [reply.toBuffer()])
+      else execute(operations)
+    }
+    const execute = (operations: readonly Operation[]): void => {
+      for (const operation of operations) {
+        adaptTo(session, operation, writes, cache)
+        // A blocked command is woken by a change at the primary, which a replica may still lack.
+        operation.maxStaleMs = 0
+      }
+      const save = (i: number, outcome: Outcome): void =>
+        void outcomes.set(operations[i] as Operation, copyOutcome(outcome))
+      executeInParallel(cache, clock, operations, barrier.around(save), barrier.around(advance))
+    }
+    advance(null)
+  }
+
   run(call: AtomicCall, done: AtomicDone): void {
     const { session, commands, watches } = call
     const { cache } = session
     const { room } = session.control
-    const keys = call.route === undefined ? commands.flatMap(storedKeysOf) : [call.route]
+    const keys = call.route === undefined ? keysToLock(commands) : [call.route]
     for (const { key } of watches) keys.push(key)
     if (commands.some(({ command }) => command.writes)) {
       session.writes(cache)
@@ -149,6 +200,7 @@ export class AtomicCommands {
       encode: () => encodeCall(call),
       onResult: (received) => {
         result = decodeResult(received, commands.length)
+        if (typeof result !== 'number') result = result.map((one, i) => commands[i]?.script?.received(one) ?? one)
       },
       done: (error) => {
         try {
@@ -192,7 +244,7 @@ export class AtomicCommands {
     const reply = new CommandReply(protocol)
     const time = { startedMs: null }
     let leftBytes = MAX_UNIT_RESULT_BYTES - commands.length * SHORT_REPLY_BYTES
-    return commands.map(({ command, args, database, script }) => {
+    return Array.from(commands, ({ command, args, database, script }) => {
       let hasWritten = false
       const execute: Execute = (operation) => {
         if (database !== unit.database) operation.storeKeys(database)
@@ -253,7 +305,7 @@ function keysOf({ command, args }: Pick<UnitCommand, 'command' | 'args'>): Buffe
  * COPY, the list includes the destination key in the other database. For a script without keys, it
  * holds one empty key, which routes the script to the slot of its database.
  */
-export function storedKeysOf(one: UnitCommand): Buffer[] {
+function storedKeysOf(one: UnitCommand): Buffer[] {
   const keys = keysOf(one).map((key) => storedKey(one.database, key))
   if (keys.length === 0 && one.script !== undefined) return [storedKey(one.database, NO_BYTES)]
   const { action, name } = one.command
@@ -267,6 +319,39 @@ export function storedKeysOf(one: UnitCommand): Buffer[] {
     if (!(error instanceof ReplyError)) throw error
   }
   return keys
+}
+
+/**
+ * Returns the keys of all commands. Beyond the number that can be locked, only their slots matter,
+ * so one key stands for each further slot.
+ */
+function keysToLock(commands: readonly UnitCommand[]): Buffer[] {
+  const keys: Buffer[] = []
+  const slots = new Set<number>()
+  for (const command of commands) {
+    for (const key of storedKeysOf(command)) {
+      const slot = slotOf(key)
+      if (keys.length <= MAX_LOCKED_KEYS || !slots.has(slot)) keys.push(key)
+      slots.add(slot)
+    }
+  }
+  return keys
+}
+
+/** Returns the slot of a command's keys, or `null` if they are in several slots. */
+export function slotOfCommand(one: UnitCommand): number | null {
+  const { command, args, database } = one
+  if (command.name === 'move' || command.name === 'copy') {
+    const [first, ...others] = storedKeysOf(one).map((key) => slotOf(key))
+    return others.every((other) => other === first) ? (first as number) : null
+  }
+  let slot: number | null = null
+  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) {
+    const own = slotIn(database, args.buffer, args.start(i), args.end(i))
+    if (slot !== null && own !== slot) return null
+    slot = own
+  }
+  return slot ?? slotIn(database, NO_BYTES)
 }
 
 /** Executes a command on keys with `execute`, and writes its reply. */
@@ -302,9 +387,7 @@ export function executeCommand(
   } else if (action.kind === 'one') {
     const operation = new Operation()
     action.prepare(args, operation)
-    const outcome = execute(operation)
-    if (outcome.error !== null) reply.error(errorText(failureOf(outcome.error, outcome.length), operation.code))
-    else action.writeReply(reply, outcome, args, action.needsTime === true ? (outcome.nowMs ?? cache.nowMs) : 0)
+    writeOutcome(reply, action, operation.code, execute(operation), args, cache)
   } else if (action.kind === 'many') {
     const operations = action.prepare(args, cache.limits)
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
@@ -320,6 +403,19 @@ export function executeCommand(
     }
     action.writeReply(reply, outcomes, args)
   }
+}
+
+/** Writes the reply of a command with one operation, or the error of its outcome. */
+export function writeOutcome(
+  reply: ReplyWriter,
+  action: OneOperation,
+  code: Op,
+  outcome: Outcome,
+  args: Arguments,
+  cache: Cache,
+): void {
+  if (outcome.error !== null) reply.error(errorText(failureOf(outcome.error, outcome.length), code))
+  else action.writeReply(reply, outcome, args, action.needsTime === true ? (outcome.nowMs ?? cache.nowMs) : 0)
 }
 
 /** Returns an operation that checks that a watched key still has the version that WATCH saw. */
@@ -349,8 +445,13 @@ export function decodeRequest(reader: ByteReader, serveScript: ServeScript): Req
   const watches: Watch[] = []
   for (let left = reader.u16(); left > 0; left--)
     watches.push({ key: reader.block(), ms: reader.u48(), counter: reader.u16(), writer: reader.text() })
-  const commands: Step[] = []
-  for (let left = reader.u32(); left > 0; left--) {
+  const length = reader.u32()
+  return { protocol, watches, commands: { length, [Symbol.iterator]: () => decodeSteps(reader, length, serveScript) } }
+}
+
+/** Decodes each command when it is executed, because its objects are far larger than its bytes. */
+function* decodeSteps(reader: ByteReader, count: number, serveScript: ServeScript): Generator<Step> {
+  for (let left = count; left > 0; left--) {
     const database = reader.u8()
     if (database >= DATABASES) throw new MalformedError(`there is no database ${database}`)
     const script = reader.block()
@@ -363,9 +464,8 @@ export function decodeRequest(reader: ByteReader, serveScript: ServeScript): Req
     }
     const keys = (): Buffer[] => args.words()
     const run = (unit: ScriptUnit): Buffer => serveScript(script, keys(), unit)
-    commands.push(script.length === 0 ? { args, database } : { args, database, script: { run } })
+    yield script.length === 0 ? { args, database } : { args, database, script: { run } }
   }
-  return { protocol, watches, commands }
 }
 
 export function encodeResult(result: Result): Buffer {

@@ -135,6 +135,8 @@ export class Dispatcher {
   #queue: MultiQueue | null = null
   /** The memory for which an EXEC is waiting, or with which it runs. */
   #execution: Reservation | null = null
+  /** True if the client's next command waits for the end of CLIENT PAUSE. */
+  #isPaused = false
   #lastWasCheap = false
   #closed = false
 
@@ -168,8 +170,9 @@ export class Dispatcher {
     return this.#lastWasCheap
   }
 
-  /** True while a blocking command, such as BLPOP or WAIT, is in progress. */
+  /** True while a blocking command, such as BLPOP, is in progress, or a command is paused. */
   get blocked(): boolean {
+    if (this.#isPaused) return true
     return this.#deferred !== null && this.#command?.row.flags.includes('blocking') === true
   }
 
@@ -229,7 +232,8 @@ export class Dispatcher {
    * command had no effect, and the caller retries it when `Output.proceed` is called.
    */
   execute(args: Arguments): boolean {
-    const command = this.#table.find(args)
+    this.#isPaused = false
+    const command = this.#table.find(args)?.formFor(args.count)
     if (
       this.#unrestricted &&
       command !== undefined &&
@@ -421,7 +425,10 @@ export class Dispatcher {
       atomic: this.#context.atomic,
       count: ({ id }) => this.#commandStats.count(id),
       runDirect: (queued, reply, done) => this.#directInTransaction(queued, reply, done),
-      done: () => later.finish(),
+      done: (wasSplit) => {
+        if (wasSplit) this.#commandStats.splitTransactionsTotal++
+        later.finish()
+      },
     }).run()
   }
 
@@ -433,13 +440,12 @@ export class Dispatcher {
     const session = this.#session
     const { server } = session
     const { pause } = server
-    if (
+    this.#isPaused =
       pause !== null &&
       found !== undefined &&
       found.row.name !== 'CLIENT' &&
-      (!pause.writesOnly || this.#mayWrite(found))
-    )
-      return false
+      (!pause.writesOnly || this.#mayWrite(found, args))
+    if (this.#isPaused) return false
     if (server.handover.isHolding && found !== undefined && this.#needsSubscribers(found)) return false
     if (found?.name === 'exec' && !this.#reserveExecution()) return false
     session.commands++
@@ -507,9 +513,18 @@ export class Dispatcher {
       session.tracking?.caching !== true
   }
 
-  #mayWrite(command: ResolvedCommand): boolean {
-    if (command.name === 'exec') return this.#queue?.writes ?? false
-    return command.writes || command.publishes
+  #mayWrite(command: ResolvedCommand, args: Arguments): boolean {
+    if (command.name === 'exec')
+      return this.#queue?.some((one) => this.#mayWrite(one.command, one.args)) ?? false
+    const { action } = command
+    if (action.kind !== 'direct' || action.script === undefined) return command.writes || command.publishes
+    try {
+      return command.accepts(args.count) && this.#session.server.scripts.mayWrite(action.script(args, this.#session))
+    } catch (error) {
+      // An invalid call fails again when it is executed.
+      if (error instanceof ReplyError) return false
+      throw error
+    }
   }
 
   #needsSubscribers(command: ResolvedCommand): boolean {
@@ -725,7 +740,7 @@ export class Dispatcher {
       else for (const one of replies ?? []) reply.encoded(one, false)
       finish()
     }
-    if (timeoutMs === undefined) this.#context.atomic.run(call, done)
+    if (timeoutMs === undefined) this.#context.atomic.runAlone(call, done)
     else this.#blocked = new BlockedCommand(call, timeoutMs, this.#context, done)
   }
 
