@@ -71,6 +71,8 @@ interface Turn {
   progressBytes: number
   /** The number of checks since that progress. */
   checks: number
+  /** The number of checks since the start of the turn. */
+  age: number
 }
 
 export interface ClientMemoryLimits {
@@ -94,10 +96,10 @@ const PAUSE_SHARE = 1 / 4
 const SMALL_INPUT_SHARE = 1 / 2048
 /**
  * A connection loses its turn if it sends less than `progressBytes` within `stalledChecks` checks,
- * or within `executingChecks` while its request is executed. Fewer checks: a lost packet ends a
+ * or after `maxChecks` in any case. Fewer checks: a lost packet ends a
  * turn, and half-read requests pile up. More: a client that hangs delays the others for longer.
  */
-const TURN = { checkMs: 100, progressBytes: 64 * 1024, stalledChecks: 4, executingChecks: 100 } as const
+const TURN = { checkMs: 100, progressBytes: 64 * 1024, stalledChecks: 4, maxChecks: 100 } as const
 /** The limit for one response is never below this size, so that a whole collection always fits. */
 const LARGEST_RESPONSE_BYTES = 64 * 1024 * 1024
 const MAX_NAME_CHARS = 100
@@ -269,7 +271,7 @@ export class ClientMemory {
     this.#turn = null
     if (account === undefined) return
     const { bytesRead } = account.flow.socket
-    this.#turn = { account, startBytes: bytesRead, progressBytes: bytesRead, checks: 0 }
+    this.#turn = { account, startBytes: bytesRead, progressBytes: bytesRead, checks: 0, age: 0 }
     this.#resume(account)
     this.#checkLater()
   }
@@ -283,7 +285,8 @@ export class ClientMemory {
       turn.progressBytes = socket.bytesRead
       turn.checks = 0
     } else turn.checks++
-    if (this.#isServed(turn) || turn.checks >= (isExecuting ? TURN.executingChecks : TURN.stalledChecks))
+    const isStalled = !isExecuting && turn.checks >= TURN.stalledChecks
+    if (this.#isServed(turn) || isStalled || ++turn.age >= TURN.maxChecks)
       this.#passTurn()
     else this.#checkLater()
   }

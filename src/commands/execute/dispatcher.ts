@@ -82,6 +82,8 @@ export interface DispatcherContext extends PipelineContext {
 const LONG_BYTES = 4096
 /** A transaction whose execution takes at most this much memory never waits for others. */
 const SMALL_EXECUTION_BYTES = 32 * 1024
+/** The memory of a transaction is released at the latest this long after its client has gone. */
+const ABANDONED_EXECUTION_MS = 10_000
 
 const NO_OUTCOMES: readonly SavedOutcome[] = []
 
@@ -223,7 +225,9 @@ export class Dispatcher {
     this.#closed = true
     this.unblock('closed')
     this.#queue = null
-    this.#releaseExecution()
+    // A running transaction keeps its memory until it notices the close. After a fault, it never does.
+    if (this.#deferred === null || this.#execution === null) this.#releaseExecution()
+    else this.#session.clock.after(ABANDONED_EXECUTION_MS, () => this.#releaseExecution())
     this.#pipeline.close()
   }
 
@@ -420,7 +424,10 @@ export class Dispatcher {
         if (queue.writes) operation.requester = this.#session
         if (queue.writes || watches.length > 0) operation.maxStaleMs = 0
       },
-      gone: () => this.#closed,
+      gone: () => {
+        if (this.#closed) this.#releaseExecution()
+        return this.#closed
+      },
       maxReplyBytes: this.#context.maxReplyBytes,
       atomic: this.#context.atomic,
       count: ({ id }) => this.#commandStats.count(id),
@@ -445,7 +452,10 @@ export class Dispatcher {
       found !== undefined &&
       found.row.name !== 'CLIENT' &&
       (!pause.writesOnly || this.#mayWrite(found, args))
-    if (this.#isPaused) return false
+    if (this.#isPaused) {
+      this.#releaseExecution()
+      return false
+    }
     if (server.handover.isHolding && found !== undefined && this.#needsSubscribers(found)) return false
     if (found?.name === 'exec' && !this.#reserveExecution()) return false
     session.commands++

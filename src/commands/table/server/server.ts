@@ -238,7 +238,8 @@ function wait(call: Call): void {
   session.askedSince = since
   session.unconfirmedSince = null
   const replicas = Math.min(Math.max(wanted, 0), MAX_REPLICAS)
-  const limitMs = timeoutMs === 0 ? MAX_WAIT_MS : Math.min(timeoutMs, MAX_WAIT_MS)
+  // As in Redis, WAIT does not block in a transaction, for whose memory other clients may wait.
+  const limitMs = session.lastCommand === 'exec' ? 1 : Math.min(timeoutMs || MAX_WAIT_MS, MAX_WAIT_MS)
   replyWhen<number>(
     call,
     (done) => cache.cluster.confirm(slots, since ?? cache.cluster.cachedNowMs, replicas, limitMs, done),
