@@ -286,8 +286,7 @@ export class ClientMemory {
       turn.checks = 0
     } else turn.checks++
     const isStalled = !isExecuting && turn.checks >= TURN.stalledChecks
-    if (this.#isServed(turn) || isStalled || ++turn.age >= TURN.maxChecks)
-      this.#passTurn()
+    if (this.#isServed(turn) || isStalled || ++turn.age >= TURN.maxChecks) this.#passTurn()
     else this.#checkLater()
   }
 

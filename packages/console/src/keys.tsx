@@ -231,7 +231,7 @@ export function KeysView({
           )}
         </section>
         <KeyPanel
- key={creations}
+          key={creations}
           database={database}
           name={selected}
           numbers={numbers}

@@ -14,7 +14,9 @@ export function NewKey({ database, onCreated }: NewKeyProps): JSX.Element {
   const [isOpen, setIsOpen] = useState(false)
 
   const create = async (form: FormData): Promise<void> => {
-    const [key = '', type = '', body = '', ttl = ''] = ['key', 'type', 'value', 'ttl'].map((name) => String(form.get(name)))
+    const [key = '', type = '', body = '', ttl = ''] = ['key', 'type', 'value', 'ttl'].map((name) =>
+      String(form.get(name)),
+    )
     try {
       const query = ttl.trim() === '' ? '' : `&ttl=${encodeURIComponent(ttl.trim())}`
       const headers = { 'content-type': type, 'if-none-match': '*' }

@@ -17,9 +17,15 @@ export interface StreamGroup {
 
 export async function readGroups(database: number, key: string): Promise<StreamGroup[]> {
   const body = JSON.stringify(['XINFO', 'GROUPS', key])
-  const response = await request(`/?database=${database}`, { method: 'POST', body, headers: { 'content-type': 'application/json' } })
+  const response = await request(`/?database=${database}`, {
+    method: 'POST',
+    body,
+    headers: { 'content-type': 'application/json' },
+  })
   const { result } = (await response.json()) as { result: unknown[][] }
-  return result.map((fields) => Object.fromEntries(fields.flatMap((name, i) => (i % 2 === 0 ? [[name, fields[i + 1]]] : []))))
+  return result.map((fields) =>
+    Object.fromEntries(fields.flatMap((name, i) => (i % 2 === 0 ? [[name, fields[i + 1]]] : []))),
+  )
 }
 
 export function StreamGroups({ groups }: { readonly groups: readonly StreamGroup[] }): JSX.Element {

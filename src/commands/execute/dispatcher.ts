@@ -225,7 +225,8 @@ export class Dispatcher {
     this.#closed = true
     this.unblock('closed')
     this.#queue = null
-    // A running transaction keeps its memory until it notices the close. After a fault, it never does.
+    // A running transaction keeps its memory until it notices the close. After a fault, it never
+    // does.
     if (this.#deferred === null || this.#execution === null) this.#releaseExecution()
     else this.#session.clock.after(ABANDONED_EXECUTION_MS, () => this.#releaseExecution())
     this.#pipeline.close()
@@ -524,8 +525,7 @@ export class Dispatcher {
   }
 
   #mayWrite(command: ResolvedCommand, args: Arguments): boolean {
-    if (command.name === 'exec')
-      return this.#queue?.some((one) => this.#mayWrite(one.command, one.args)) ?? false
+    if (command.name === 'exec') return this.#queue?.some((one) => this.#mayWrite(one.command, one.args)) ?? false
     const { action } = command
     if (action.kind !== 'direct' || action.script === undefined) return command.writes || command.publishes
     try {
