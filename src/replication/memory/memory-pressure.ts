@@ -255,6 +255,9 @@ export class MemoryPressure {
     for (const slot of slots) {
       if (!isShort() || discards.slots.size > 0 || entries > SLOT_ENTRIES_PER_TURN) break
       this.#filled.delete(slot)
+      // Since the last measurement, this member may have become the primary, or the primary may
+      // have failed.
+      if (!this.#isStandIn(slot)) continue
       if (store.slotEntries(slot) === 0 && !table.isInSync(slot)) continue
       entries += 1 + store.slotEntries(slot)
       this.giveUp(slot, keepsStreamed)
