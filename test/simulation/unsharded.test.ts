@@ -3,6 +3,7 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, type Operation } from '../../src/cache/operation.ts'
+import { DISAGREEMENTS } from '../../src/membership/index.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN, slotOfClientKey, UNSHARDED_SLOT } from '../../src/model/slot.ts'
 import { BusyClock } from '../support/busy-clock.ts'
@@ -286,7 +287,7 @@ test('a member with other databases gets no request and starts no cache, and the
   run.stop('jackdaw-2', () => run.start('jackdaw-2'))
   run.clock.advance(90_000)
   const wrong = run.instance('jackdaw-2').node
-  assert.equal(wrong.ready(), { ok: false, reason: 'another member has another value of unshardedDatabases' })
+  assert.equal(wrong.ready(), { ok: false, reason: DISAGREEMENTS.sharding })
   const asked = [wrong, run.instance('jackdaw-0').node].map(({ cache }) => ask(cache, setOf('key:1', 'new')))
   run.clock.advance(6000)
   assert.equal([asked[0]?.state, asked[1]?.state, wrong.store.stats().entries], ['TRY_AGAIN', 'done', 0])

@@ -26,7 +26,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'transferred-term-returns': {
     consequence: 'a term from before a transfer deposes the member that took over from the crashed target',
     rewrites: [{ file: 'placement/term.ts', find: 'quorumTermMsOf(a) - quorumTermMsOf(b)', replace: '0' }],
-    seed: 32015,
+    file: '../placement/term.test.ts',
+    test: 'a minority term wins over the terms that were transferred before its own source',
   },
   'failover-while-leaving': {
     consequence: 'members take over the slots of a leaving primary before the end of its stream has arrived',
@@ -259,7 +260,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'volumes from before a scale-down undo the writes of the pod that went on alone',
     rewrites: [{ file: 'replication/ownership/in-sync-rule.ts', find: ' && excludesEarlyStart', replace: '' }],
     file: 'volumes.test.ts',
-    test: 'old volumes of a cache do not undo what a single pod has written between two stops of all',
+    test: 'old volumes do not silently undo what a single pod has written between two stops of all (serve)',
   },
   'silent-majority-forgotten': {
     consequence: 'a replaced primary serves again when the pods of the majority are deleted',
