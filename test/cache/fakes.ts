@@ -6,6 +6,7 @@
 import type { Context } from '../../src/cache/context.ts'
 import type { Admission, CacheCalls, PeerSlots, SlotOwnership } from '../../src/cache/ownership.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import type { Delta } from '../../src/model/delta.ts'
 import { Entry, ValueKind } from '../../src/model/entry.ts'
 import type { EntryHandle } from '../../src/model/entry-handle.ts'
 import { HybridClock } from '../../src/model/hybrid-clock.ts'
@@ -218,10 +219,10 @@ export class FakeMember implements SlotOwnership, CacheCalls {
     done(slots.every((slot) => this.isPrimary(slot)) ? spansMs : null)
   }
 
-  write(entry: Entry, slot: number, place?: EntryHandle): 'applied' | 'same' | 'stale' | 'full' {
+  write(entry: Entry, slot: number, place?: EntryHandle, delta?: Delta): 'applied' | 'same' | 'stale' | 'full' {
     const { ms, counter, writer, tombstone, expiresAtMs } = entry
     this.written.push({ key: entry.keyBytes().toString(), tombstone, ms, counter, writer, expiresAtMs })
-    const result = this.store.apply(entry, this.hybrid.physicalMs(), slot, place)
+    const result = this.store.apply(entry, this.hybrid.physicalMs(), slot, place, delta)
     if (result === 'applied') this.logWrite(entry.key, entry.keyStart, entry.keyEnd)
     return result
   }

@@ -123,7 +123,7 @@ function crowd() {
 test('above a quarter of the budget, large requests take turns, and small ones do not wait', () => {
   const { a, b, e, held, clock } = crowd()
   e.send(1000)
-  for (let i = 0; i < 50; i++) {
+  for (let i = 0; i < 30; i++) {
     b.send(100_000)
     assert.is(held(300), 'cd')
   }
@@ -133,6 +133,14 @@ test('above a quarter of the budget, large requests take turns, and small ones d
   assert.is(held(), '')
   held(1000)
   assert.is(clock.pending, 0)
+})
+
+test('a slow upload keeps its turn for at most ten seconds', () => {
+  const { b, held } = crowd()
+  for (let i = 0; i < 34; i++) {
+    b.send(100_000)
+    assert.is(held(300), i < 33 ? 'cd' : 'd')
+  }
 })
 
 test('a client that stalls loses its turn, but much later if it waits for the member', () => {

@@ -199,7 +199,7 @@ test('each turn and each member has its own call', () => {
   )
 })
 
-test('while a batch is in flight, the next one collects requests until it is answered', () => {
+test('while two batches are in flight, the next one collects requests until one is answered', () => {
   const { cache, clock, network } = three()
   const turn = (): void => clock.advance(0.1)
   const asked: Asked[] = []
@@ -207,9 +207,9 @@ test('while a batch is in flight, the next one collects requests until it is ans
     asked.push(ask(cache, operationOf(Op.Increment, 'n', '1')))
     turn()
   }
-  assert.is(callsOf(network, CallKind.BATCH).length, 1)
-  clock.advance(2)
   assert.is(callsOf(network, CallKind.BATCH).length, 2)
+  clock.advance(2)
+  assert.is(callsOf(network, CallKind.BATCH).length, 3)
   clock.advance(10)
   assert.equal(
     asked.map(({ told }) => told?.entry?.value),
@@ -251,9 +251,9 @@ test('a batch waits for the responses of a silent member for at most 20 ms', () 
     ask(cache, getOf('k'))
     clock.advance(1)
   }
-  assert.is(callsOf(network, CallKind.BATCH).length, 1)
-  clock.advance(45)
   assert.is(callsOf(network, CallKind.BATCH).length, 2)
+  clock.advance(45)
+  assert.is(callsOf(network, CallKind.BATCH).length, 3)
 })
 
 test('requests that wait behind a broken link were not sent, and are all retried', () => {
@@ -265,9 +265,11 @@ test('requests that wait behind a broken link were not sent, and are all retried
   clock.advance(0.1)
   asked.push(ask(cache, operationOf(Op.Increment, 'n', '1')))
   clock.advance(0.1)
+  asked.push(ask(cache, operationOf(Op.Increment, 'n', '1')))
+  clock.advance(0.1)
   network.failing.clear()
   clock.advance(100)
-  assert.equal(states(asked), ['OUTCOME_UNKNOWN', 'done', 'done'])
+  assert.equal(states(asked), ['OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN', 'done', 'done'])
   assert.is(b.written.length, 2)
 })
 

@@ -93,7 +93,7 @@ test('the key is the rest of the path, decoded once, with slashes', async ({ por
     assert.is(`${got.status} ${got.text}`, `200 value of ${key}`)
   }
   assert.is((await call(port, '/get/a/b/c?max-stale=1')).text, '"value of a/b/c"')
-  assert.match((await call(port, '/get/a/b/c?x=1')).text, /there is no parameter \\"x\\": this path has max-stale/)
+  assert.match((await call(port, '/get/a/b/c?x=1')).text, /there is no parameter \\"x\\": this path has database/)
   assert.is((await call(port, '/get//')).text, '"value of /"')
   assert.is((await call(port, '/get/a+b')).text, '"value of a+b"')
   assert.match(

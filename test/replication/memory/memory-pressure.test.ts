@@ -3,14 +3,14 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ClusterView } from '../../../src/placement/index.ts'
 import { MemoryPressure } from '../../../src/replication/memory/memory-pressure.ts'
-import { term } from '../fakes.ts'
+import { newStore, term } from '../fakes.ts'
 import { EARLIER, Scene, SLOT } from '../replica-scene.ts'
 
 const test = suite('memory pressure')
 
 for (const hasTakenOver of [false, true])
   test(`a stand-in copy is ${hasTakenOver ? 'kept if its member has just become the primary' : 'emptied'}`, () => {
-    const scene = new Scene().streamed(EARLIER, 'value')
+    const scene = new Scene({ store: newStore('noeviction') }).streamed(EARLIER, 'value')
     const present = [{ name: EARLIER.name, generation: EARLIER.generation, leaving: false }]
     const view = new ClusterView({ ringNames: [EARLIER.name], present, confirmedGone: [], replicas: 1 })
     const pressure = new MemoryPressure({ ...scene.context, view: () => view }, scene.streams, { request: () => {} })
