@@ -119,7 +119,11 @@ export class Conflicts {
     // member's writes is lost.
     const own = table.copyTerm(slot) ?? before
     if (isBallot(term) || (!isBallot(own) && sameHistory(own, term))) return
-    const isDirect = sameProcess(term.history.source, isBallot(before) ? own : before)
+    // Writes before the fork cannot conflict if the new history continues the one that this member
+    // has followed, or starts empty. In a store, a member without a copy has handed its writes
+    // over.
+    const { source } = term.history
+    const isDirect = source === null || isBallot(own) || sameProcess(source, isBallot(before) ? own : before)
     const shared = { ms: this.#sharedStampMs, counter: 0 }
     const fork = isDirect ? laterStamp(term.history.fork, shared) : shared
     const writtenStampMs = this.log.writtenStampMs(slot)

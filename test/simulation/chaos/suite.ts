@@ -23,6 +23,8 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [982047, 'members exited to get a higher generation after a step back of the clocks, and nothing restarted them'],
   [1224516, 'a silent replica got no substitute, because the only other member was leaving'],
   [100145, 'a write just after a transfer did not wait for the old primary, which alone could confirm it'],
+  [120982, 'a member that started a slot empty reported its earlier writes as conflicts'],
+  [121379, 'after a ballot, a former primary without a copy reported the writes that it had handed over'],
 ])
 
 /** One test for each seed. */
