@@ -125,7 +125,10 @@ export class Conflicts {
     const { source } = term.history
     const isDirect = source === null || isBallot(own) || sameProcess(source, isBallot(before) ? own : before)
     const shared = { ms: this.#sharedStampMs, counter: 0 }
-    const fork = isDirect ? laterStamp(term.history.fork, shared) : shared
+    // The primary from which the losing history has forked may also have kept the slot all along.
+    const hasReturned =
+      sameProcess(before.history.source, term) && compareStamps(term.history, before.history.fork) <= 0
+    const fork = laterStamp(hasReturned ? before.history.fork : isDirect ? term.history.fork : shared, shared)
     const writtenStampMs = this.log.writtenStampMs(slot)
     if (writtenStampMs === 0 || writtenStampMs < fork.ms) return
     const earlier = this.#forks.get(slot)
