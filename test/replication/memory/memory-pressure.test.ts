@@ -21,7 +21,7 @@ for (const hasTakenOver of [false, true])
       scene.table.take(SLOT, term('me', 300))
     }
     scene.pass(100)
-    assert.is(scene.store.slotEntries(SLOT), Number(hasTakenOver))
+    assert.equal([scene.store.slotEntries(SLOT), pressure.refusedTotal], hasTakenOver ? [1, 0] : [0, 1])
   })
 
 test.run()
