@@ -422,7 +422,7 @@ test('without arguments, jackdaw shows five commands and redis-cli', async () =>
 test('--help and --version succeed, and start passes its options to the server', async () => {
   const help = await jackdaw(['--help'])
   assert.is(help.code, 0)
-  for (const command of 'start get set delete search keys flush invalidate ping stats cluster bench export|backup import|restore'.split(
+  for (const command of 'start get set delete|del search keys flush invalidate ping stats cluster bench export|backup import|restore'.split(
     ' ',
   )) {
     assert.match(help.stdout, new RegExp(`^  ${command.replace('|', '\\|')} `, 'm'))
