@@ -104,8 +104,7 @@ export class Call {
 
   /** The size of the collection as it counts against the limit. */
   get sizeBytes(): number {
-    const { collection } = this
-    return Math.max(this.plainBytes, collection.isLarge ? collection.packedBytes : collection.used)
+    return Math.max(this.plainBytes, this.collection.countedBytes)
   }
 
   /** Whether a stream that grows by `bytes` would use `DRAIN_RESERVE_BYTES`. */

@@ -202,9 +202,14 @@ export class Collection extends Leaves {
     return packed + this.#entryBytesFor(items) <= size && this.#sizeFor(packed, SIZE.least) <= size
   }
 
+  /** The bytes that count against the size limit. */
+  get countedBytes(): number {
+    return this.isLarge ? this.packedBytes : this.used
+  }
+
   /** The bytes by which the items may still grow until the collection is full. */
   get bytesToLimit(): number {
-    return FULL_BYTES - (this.isLarge ? this.packedBytes : this.used)
+    return FULL_BYTES - this.countedBytes
   }
 
   /**

@@ -65,7 +65,8 @@ export class LocalReplicas implements ReceiverEvents {
    */
   differedTotal = 0
   /**
-   * Counts the copies from the volume that were replaced by a history that knew nothing of theirs.
+   * Counts the copies from the volume that were replaced because they had diverged from the
+   * primary.
    */
   divergedTotal = 0
   readonly #context: Context

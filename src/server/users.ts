@@ -19,8 +19,8 @@ export async function openAccess(
     passwordFile,
     password,
     protectedMode,
-    allowedHosts = '',
-  }: Pick<Options, 'aclFile' | 'passwordFile' | 'password' | 'protectedMode'> & { readonly allowedHosts?: string },
+    allowedHosts,
+  }: Pick<Options, 'aclFile' | 'passwordFile' | 'password' | 'protectedMode' | 'allowedHosts'>,
   clock: Clock,
   logger: Logger,
 ): Promise<AccessControl> {

@@ -21,7 +21,7 @@ import { DATABASES, storedKey } from '../../model/stored-key.ts'
 import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
 import { executeInParallel } from '../../requests/parallel-operations.ts'
 import { MAX_MEMORY_BYTES } from '../../scripting/index.ts'
-import { Arguments, argumentsOf } from '../arguments.ts'
+import { type Arguments, argumentsOf, readArguments } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
 import type { Protocol, ReplyWriter } from '../reply-writer.ts'
 import type { PreparedScript, ScriptUnit, Session, Watch } from '../session/session.ts'
@@ -455,13 +455,7 @@ function* decodeSteps(reader: ByteReader, count: number, serveScript: ServeScrip
     const database = reader.u8()
     if (database >= DATABASES) throw new MalformedError(`there is no database ${database}`)
     const script = reader.block()
-    const args = new Arguments()
-    args.reset(reader.buffer)
-    for (let more = reader.u32(); more > 0; more--) {
-      const length = reader.u32()
-      const start = reader.skip(length)
-      args.add(start, start + length)
-    }
+    const args = readArguments(reader)
     const keys = (): Buffer[] => args.words()
     const run = (unit: ScriptUnit): Buffer => serveScript(script, keys(), unit)
     yield script.length === 0 ? { args, database } : { args, database, script: { run } }

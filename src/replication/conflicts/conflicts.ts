@@ -119,16 +119,8 @@ export class Conflicts {
     // member's writes is lost.
     const own = table.copyTerm(slot) ?? before
     if (isBallot(term) || (!isBallot(own) && sameHistory(own, term))) return
-    // Writes before the fork cannot conflict if the new history continues the one that this member
-    // has followed, or starts empty. In a store, a member without a copy has handed its writes
-    // over.
-    const { source } = term.history
-    const isDirect = source === null || isBallot(own) || sameProcess(source, isBallot(before) ? own : before)
     const shared = { ms: this.#sharedStampMs, counter: 0 }
-    // The primary from which the losing history has forked may also have kept the slot all along.
-    const hasReturned =
-      sameProcess(before.history.source, term) && compareStamps(term.history, before.history.fork) <= 0
-    const fork = laterStamp(hasReturned ? before.history.fork : isDirect ? term.history.fork : shared, shared)
+    const fork = laterStamp(forkOf(own, before, term) ?? shared, shared)
     const writtenStampMs = this.log.writtenStampMs(slot)
     if (writtenStampMs === 0 || writtenStampMs < fork.ms) return
     const earlier = this.#forks.get(slot)
@@ -311,4 +303,20 @@ function decodeParts(body: Buffer): Part[] {
     for (const key of keys) atMost(key.length, MAX_KEY_BYTES, 'the length of a key')
     return { slot: atMost(slot, SLOT_COUNT - 1, 'a slot'), keys: isAll ? 'all' : keys }
   })
+}
+
+/**
+ * Returns the timestamp before which this member's writes cannot conflict with the history of
+ * `term`, or `null` if the terms do not show it. `own` is the term of this member's copy, and
+ * `before` is the term that `term` replaces.
+ */
+function forkOf(own: Term, before: Term, term: Term): Stamp | null {
+  // The primary from which the losing history has forked may have kept the slot all along.
+  if (sameProcess(before.history.source, term) && compareStamps(term.history, before.history.fork) <= 0)
+    return before.history.fork
+  // Otherwise the new history must continue the one that this member has followed, or start empty.
+  // In a store, a member without a copy has handed its writes over.
+  const { fork, source } = term.history
+  const isDirect = source === null || isBallot(own) || sameProcess(source, isBallot(before) ? own : before)
+  return isDirect ? fork : null
 }

@@ -38,7 +38,9 @@ export interface Members {
   isAnyPending(): boolean
   /** Stops counting the deleted pods of a majority as voters. See `node/voter-list.ts`. */
   forgetSilentMajority(): void
-  /** The lowest option `replicas` of the live members. They differ while an update changes it. */
+  /**
+   * The lowest `replicas` setting among the live members. It can differ during a rolling update.
+   */
   fewestReplicas(): number
   /** Whether Kubernetes has removed the member in a scale-down. */
   isScaledDown(name: string): boolean

@@ -272,12 +272,11 @@ export class MemoryPressure {
   #isStandIn(slot: number, ring: Ring = this.#context.view().fullRing): boolean {
     const { self, store, view } = this.#context
     const primary = this.#streams.of(slot)?.peer.name
-    // If the slot's primary is gone or leaving, this member may need its copy to take the slot
-    // over. So the copy is not treated as a mere stand-in for an absent member, because stand-in
-    // copies are emptied when memory is short.
     if (primary === undefined) return false
-    // A primary with a volume brings the slot back, so no key is evicted to take it over. Without
-    // replicas, every rolling update depends on these takeovers.
+    // Stand-in copies are emptied when memory is short. A copy is not a stand-in if its primary is
+    // gone or leaving, because this member may need it to take the slot over. The exception is a
+    // leaving primary that brings the slot back on its volume. It does not apply without replicas,
+    // where every rolling update depends on these takeovers.
     const returnsWithSlot = view().isLeaving(primary) && store.log !== null && view().replicas > 0
     if (!view().isAvailable(primary) && !returnsWithSlot) return false
     return !view().isAssigned(slot, self().name, ring)

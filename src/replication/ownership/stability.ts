@@ -83,8 +83,9 @@ export class Stability {
     const { hybrid, members, store, table, view } = this.#context
     if (members.unreachable().length > 0) this.#noteTrouble()
     if (view().quorum() !== 'most') this.#minorityMs = nowMs
-    // The volume of a pending pod may have the writes of an earlier majority. It must be able to
-    // replace the terms of a minority, so these keep their rank, and written keys are remembered.
+    // The volume of a pending pod may have the writes of an earlier majority. Those writes must
+    // win when the pod starts, so terms without a quorum are not promoted, and the keys written
+    // under them are remembered.
     if (store.log !== null && members.isAnyPending() && this.#knowsMinorityTerm()) {
       this.#minorityMs = nowMs
       this.#noteTrouble()

@@ -238,7 +238,7 @@ function wait(call: Call): void {
   session.askedSince = since
   session.unconfirmedSince = null
   const replicas = Math.min(Math.max(wanted, 0), MAX_REPLICAS)
-  // As in Redis, WAIT does not block in a transaction, for whose memory other clients may wait.
+  // As in Redis, WAIT does not block in a transaction. Other clients may wait for its memory.
   const limitMs = session.lastCommand === 'exec' ? 1 : Math.min(timeoutMs || MAX_WAIT_MS, MAX_WAIT_MS)
   replyWhen<number>(
     call,
