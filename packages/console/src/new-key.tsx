@@ -19,7 +19,8 @@ export function NewKey({ database, onCreated }: NewKeyProps): JSX.Element {
     )
     try {
       const query = ttl.trim() === '' ? '' : `&ttl=${encodeURIComponent(ttl.trim())}`
-      const headers = { 'content-type': type, 'if-none-match': '*' }
+      // Without Cache-Control, Chromium adds `max-age=0`, which the server takes for the TTL.
+      const headers = { 'content-type': type, 'if-none-match': '*', 'cache-control': 'no-cache' }
       await request(keyPath('/v1', database, key) + query, { method: 'PUT', body, headers })
       dialog.current?.close()
       onCreated(key)
