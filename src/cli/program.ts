@@ -80,7 +80,11 @@ function commandFirst(program: Command, argv: readonly string[]): string[] {
   for (let at = 0; at < argv.length; at++) {
     const word = argv[at] as string
     if (!word.startsWith('-')) return [word, ...argv.toSpliced(at, 1)]
-    if (options.some(({ short, long, required }) => required && (word === short || word === long))) at++
+    const name = word.startsWith('--') ? word.split('=')[0] : word.slice(0, 2)
+    const known = options.filter(({ short, long }) => name === short || name === long)
+    // The value of an unknown option may have a password, so it must not be quoted as a command.
+    if (known.length === 0) break
+    if (word === name && known.some(({ required }) => required)) at++
   }
   return [...argv]
 }

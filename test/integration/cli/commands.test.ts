@@ -172,6 +172,13 @@ test('flush needs --yes without a terminal, and says what it has deleted', () =>
     assert.is(entries.size, 0)
   }))
 
+test('the error for an unknown option before the command does not quote its value', async () => {
+  const { code, stderr } = await jackdaw(['-u', 'redis://web:secret@localhost', 'get', 'k'])
+  assert.is(code, 2)
+  assert.match(stderr, "unknown option '-u'")
+  assert.not.match(stderr, 'secret')
+})
+
 test('options and a URL may come before the command', () =>
   scene(async ({ entries, server }) => {
     put(entries, { k: 'v' })
