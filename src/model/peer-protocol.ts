@@ -15,7 +15,7 @@ export const MIGRATION_ADVICE = 'move the entries with backup and restore (docs/
 
 /**
  * The highest feature level that this build supports. Members use the features of a level once all
- * of them support it (docs/decisions/0025-feature-level.md). A new record type, key layout or
+ * of them support it (docs/decisions/cluster.md#25-feature-level). A new record type, key layout or
  * placement gets the next level.
  *
  * 0: everything in version 0.2.0. Every member starts at this level.

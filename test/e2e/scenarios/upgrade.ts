@@ -50,7 +50,7 @@ export const upgradedValues: Scenario = {
 }
 
 /**
- * The guarantees of docs/decisions/0025-feature-level.md, from this build to the same build with
+ * The guarantees of docs/decisions/cluster.md#25-feature-level, from this build to the same build with
  * the next feature level.
  */
 export const upgradedVersion: Scenario = {
