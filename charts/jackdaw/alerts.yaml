@@ -1,13 +1,13 @@
 # The alerts of templates/prometheusrule.yaml. The template replaces `<selector>` by the labels of
-# this release's pods, and `<wanted>` by the expected number of pods. Each alert has a page in
-# docs/operating/runbooks: `JackdawMemberMissing` has member-missing.md. `npm run tables` writes the
-# list of alerts in docs/operating/alerts.md.
+# this release's pods, and `<wanted>` by the expected number of pods. `runbook_url` is relative to
+# docs/operating/runbooks. `npm run tables` writes the list in docs/operating/monitoring.md.
 - alert: JackdawAbsent
   expr: absent(jackdaw_build_info{<selector>})
   for: 5m
   labels: { severity: critical }
   annotations:
     summary: Prometheus has no metrics of any member.
+    runbook_url: cluster.md#jackdawabsent
     description: Either no pod runs, or Prometheus cannot reach port 9090 of the pods.
 - alert: JackdawMemberMissing
   expr: min(jackdaw_members{state="alive",<selector>}) < <wanted>
@@ -15,6 +15,7 @@
   labels: { severity: warning }
   annotations:
     summary: Fewer members are alive than expected.
+    runbook_url: cluster.md#jackdawmembermissing
     description: "A member sees {{ $value }} of <wanted> members alive. The others serve all keys, but if another one fails, entries can be lost."
 # If a partition has two sides of the same size, both see the same number of members. But both serve
 # all slots, so the sum is above 16384. During a transfer, a slot can count twice for a scrape or
@@ -27,6 +28,7 @@
   labels: { severity: critical }
   annotations:
     summary: Members disagree about which members are alive.
+    runbook_url: cluster.md#jackdawmembershipdisagreement
     description: "Members see different numbers of live members, or some slots have two primaries. Probably the network is partitioned. With partition=serve, both sides serve and accept writes."
 - alert: JackdawSlotsUnserved
   expr: sum(jackdaw_slots{role="primary",<selector>}) < 16384
@@ -34,6 +36,7 @@
   labels: { severity: critical }
   annotations:
     summary: Some slots have no primary.
+    runbook_url: cluster.md#jackdawslotsunserved
     description: "Only {{ $value }} of 16384 slots have a primary. Requests for keys in the other slots wait and then fail."
 - alert: JackdawSlotsLost
   expr: sum(increase(jackdaw_slots_lost_total{<selector>}[15m])) - sum(increase(jackdaw_slots_recovered_total{<selector>}[15m])) > 0
@@ -41,6 +44,7 @@
   labels: { severity: warning }
   annotations:
     summary: Slots were lost, because no complete copy of them was left.
+    runbook_url: cluster.md#jackdawslotslost
     description: "About {{ $value | humanize }} slots got a new primary that found no complete copy of them. Their entries are lost, unless the winning side of a partition still has them."
 # New members do not know that earlier members had data. So the alert fires if members that started
 # within the last 15 minutes took over all slots by failover, and members existed 20 minutes ago. In
@@ -54,6 +58,7 @@
   labels: { severity: critical }
   annotations:
     summary: All members restarted at the same time, and the cache is empty.
+    runbook_url: cluster.md#jackdawcacheemptied
     description: "The members that started within the last 15 minutes found no other member with data. All earlier entries are lost."
 - alert: JackdawCopiesIncomplete
   expr: sum(jackdaw_replica_slots_out_of_sync{<selector>}) > 0
@@ -61,6 +66,7 @@
   labels: { severity: warning }
   annotations:
     summary: Replicas have been out of sync for 15 minutes.
+    runbook_url: cluster.md#jackdawcopiesincomplete
     description: "{{ $value }} replicas of slots are not in sync. If their primary crashes now, entries are lost. A rolling update waits for them."
 - alert: JackdawReplicationLagging
   expr: max by (pod) (jackdaw_replication_lag_seconds{<selector>}) > 5
@@ -68,6 +74,7 @@
   labels: { severity: warning }
   annotations:
     summary: A replica does not keep up with the writes.
+    runbook_url: cluster.md#jackdawreplicationlagging
     description: "The slowest replica of {{ $labels.pod }} has acknowledged nothing for {{ $value | humanizeDuration }}. If {{ $labels.pod }} crashes now, the writes since then are lost."
 - alert: JackdawReplicaRefusals
   expr: >-
@@ -77,6 +84,7 @@
   labels: { severity: warning }
   annotations:
     summary: A full member cannot store writes or replicas.
+    runbook_url: storage.md#jackdawreplicarefusals
     description: "{{ $labels.pod }} refuses {{ $value | humanize }} writes or copies of slots a second. It or another member is full, and may not evict entries for them."
 - alert: JackdawRequestsTimingOut
   expr: sum by (pod) (rate(jackdaw_forwarded_request_timeouts_total{<selector>}[5m])) > 0
@@ -84,6 +92,7 @@
   labels: { severity: critical }
   annotations:
     summary: Requests time out, because no member answers them.
+    runbook_url: requests.md#jackdawrequeststimingout
     description: "{{ $value | humanize }} requests a second at {{ $labels.pod }} got no response from any member in time."
 - alert: JackdawErrorRateHigh
   expr: >-
@@ -95,6 +104,7 @@
   labels: { severity: critical }
   annotations:
     summary: More than 1 % of the HTTP requests or gRPC calls fail.
+    runbook_url: requests.md#jackdawerrorratehigh
     description: "{{ $value | humanizePercentage }} of the HTTP requests fail with a 5xx status, or of the gRPC calls with UNKNOWN, DEADLINE_EXCEEDED, INTERNAL or UNAVAILABLE."
 - alert: JackdawConnectionsRefused
   expr: sum by (pod, protocol) (rate(jackdaw_connections_refused_total{<selector>}[5m])) > 0
@@ -102,6 +112,7 @@
   labels: { severity: warning }
   annotations:
     summary: A member refuses connections.
+    runbook_url: requests.md#jackdawconnectionsrefused
     description: "{{ $labels.pod }} has as many {{ $labels.protocol }} connections as maxClients or its memory allows. It refuses {{ $value | humanize }} connections a second."
 - alert: JackdawCollectionNearLimit
   expr: sum by (pod) (rate(jackdaw_collection_near_limit_writes_total{<selector>}[15m])) > 0
@@ -109,6 +120,7 @@
   labels: { severity: warning }
   annotations:
     summary: A collection is above 80 % of its size limit.
+    runbook_url: storage.md#jackdawcollectionnearlimit
     description: "Clients write to a list, set, hash, sorted set or stream at {{ $labels.pod }} that is near the limit of 48 MiB. At the limit, additions are refused."
 - alert: JackdawMemoryNearLimit
   expr: max by (pod) (jackdaw_process_resident_memory_bytes{<selector>}) > 0.92 * max by (pod) (jackdaw_container_memory_limit_bytes{<selector>})
@@ -116,6 +128,7 @@
   labels: { severity: warning }
   annotations:
     summary: A pod is close to its memory limit.
+    runbook_url: storage.md#jackdawmemorynearlimit
     description: "{{ $labels.pod }} uses {{ $value | humanize1024 }}B. At the limit, the kernel kills the process. Writes that are not replicated yet are then lost."
 - alert: JackdawStoreTooLarge
   expr: max by (pod) (jackdaw_memory_limit_bytes{<selector>} - jackdaw_memory_target_bytes{<selector>}) > 0
@@ -123,6 +136,7 @@
   labels: { severity: warning }
   annotations:
     summary: A store cannot shrink to the lower memory limit of its pod.
+    runbook_url: storage.md#jackdawstoretoolarge
     description: "The store of {{ $labels.pod }} is {{ $value | humanize1024 }}B too large, and its entries may not be evicted. Writes are refused."
 - alert: JackdawEvictionStorm
   expr: >-
@@ -134,6 +148,7 @@
   labels: { severity: info }
   annotations:
     summary: A member evicts all its entries within an hour.
+    runbook_url: storage.md#jackdawevictionstorm
     description: "{{ $labels.pod }} evicts more entries in an hour than it is primary of. The cache is too small for what is written to it."
 - alert: JackdawHitRatioLow
   expr: >-
@@ -143,6 +158,7 @@
   labels: { severity: info }
   annotations:
     summary: Less than half of the reads find a value.
+    runbook_url: requests.md#jackdawhitratiolow
     description: "Only {{ $value | humanizePercentage }} of the reads in the last 15 minutes found a value."
 - alert: JackdawEventLoopSlow
   expr: max by (pod) (jackdaw_nodejs_eventloop_lag_p99_seconds{<selector>}) > 0.35
@@ -150,6 +166,7 @@
   labels: { severity: warning }
   annotations:
     summary: The event loop of a member is often blocked.
+    runbook_url: requests.md#jackdaweventloopslow
     description: "The 99th percentile of the event loop delay of {{ $labels.pod }} is {{ $value | humanizeDuration }}. Normal is 0.1 s. A member that is blocked for a second stops serving its slots."
 # `max by (pod)`, because a replaced pod has a new address, and so a new time series.
 - alert: JackdawRestartLoop
@@ -158,6 +175,7 @@
   labels: { severity: warning }
   annotations:
     summary: A pod restarts again and again.
+    runbook_url: cluster.md#jackdawrestartloop
     description: "{{ $labels.pod }} has started {{ $value }} times in 30 minutes."
 - alert: JackdawClockOff
   expr: max by (pod) (abs(jackdaw_clock_offset_seconds{<selector>})) > 0.5
@@ -165,6 +183,7 @@
   labels: { severity: warning }
   annotations:
     summary: The clock of a node is wrong.
+    runbook_url: cluster.md#jackdawclockoff
     description: "The clock of the node of {{ $labels.pod }} is {{ $value | humanizeDuration }} off. The member uses the time of the other members."
 - alert: JackdawGossipForged
   expr: sum by (pod) (rate(jackdaw_gossip_packets_unsigned_total{<selector>}[5m])) > 0
@@ -172,6 +191,7 @@
   labels: { severity: warning }
   annotations:
     summary: A member receives gossip without a valid signature.
+    runbook_url: cluster.md#jackdawgossipforged
     description: "{{ $labels.pod }} drops {{ $value | humanize }} packets a second. Another member has different keys, or a stranger sends packets."
 - alert: JackdawCertificateExpiring
   expr: min(jackdaw_certificate_expiry_seconds{<selector>}) < 7 * 86400
@@ -179,6 +199,7 @@
   labels: { severity: warning }
   annotations:
     summary: The certificate for clients expires in less than 7 days.
+    runbook_url: requests.md#jackdawcertificateexpiring
     description: "The certificate expires in {{ $value | humanizeDuration }}. Afterwards, clients refuse to connect."
 - alert: JackdawDiskFailing
   expr: max by (pod) (jackdaw_disk_behind_seconds{<selector>}) > 30 or sum by (pod) (increase(jackdaw_disk_failures_total{<selector>}[10m])) > 0
@@ -186,6 +207,7 @@
   labels: { severity: warning }
   annotations:
     summary: Changes do not reach the disk.
+    runbook_url: storage.md#jackdawdiskfailing
     description: "The volume of {{ $labels.pod }} is full, fails, or is slower than the writes. The cache serves from memory. If all copies of an entry stop now, its latest changes are lost."
 - alert: JackdawDiskFillingUp
   expr: max by (pod) (jackdaw_disk_free_bytes{<selector>}) < max by (pod) (jackdaw_disk_snapshot_bytes{<selector>})
@@ -193,6 +215,7 @@
   labels: { severity: warning }
   annotations:
     summary: A volume has no room for the next snapshot.
+    runbook_url: storage.md#jackdawdiskfillingup
     description: "The volume of {{ $labels.pod }} has {{ $value | humanize1024 }}B free, which is less than its last snapshot."
 # From kube-state-metrics. Only with `backup.enabled`.
 - alert: JackdawBackupFailing
@@ -201,4 +224,5 @@
   labels: { severity: warning }
   annotations:
     summary: The last backup was not completed.
+    runbook_url: storage.md#jackdawbackupfailing
     description: "The CronJob {{ $labels.cronjob }} began the last backup more than 3 hours ago. It has failed or is still running."

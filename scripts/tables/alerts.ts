@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { code, table } from './markdown.ts'
 
 const ALERT =
-  /^- alert: Jackdaw(?<name>\w+)\n {2}expr: [\s\S]*?\n {2}for: (?<lasting>\w+)\n {2}labels: \{ severity: (?<severity>\w+) \}\n {2}annotations:\n {4}summary: (?<summary>.+)$/gm
+  /^- alert: Jackdaw(?<name>\w+)\n {2}expr: [\s\S]*?\n {2}for: (?<lasting>\w+)\n {2}labels: \{ severity: (?<severity>\w+) \}\n {2}annotations:\n {4}summary: (?<summary>.+)\n {4}runbook_url: (?<runbook>.+)$/gm
 
 export interface Alert {
   readonly name: string
@@ -11,13 +11,13 @@ export interface Alert {
   /** Duration of the condition, such as `5m`. */
   readonly lasting: string
   readonly summary: string
-  /** File name of the runbook in docs/operating/runbooks. */
-  readonly page: string
+  /** Page and anchor in docs/operating/runbooks. */
+  readonly runbook: string
 }
 
 export function alerts(): string {
-  const rows = describedAlerts().map(({ name, severity, lasting, summary, page }) => [
-    `[${code(name)}](runbooks/${page})`,
+  const rows = describedAlerts().map(({ name, severity, lasting, summary, runbook }) => [
+    `[${code(name)}](runbooks/${runbook})`,
     severity,
     lasting,
     summary,
@@ -29,12 +29,12 @@ export function alerts(): string {
 export function describedAlerts(): readonly Alert[] {
   const text = readFileSync(new URL('../../charts/jackdaw/alerts.yaml', import.meta.url), 'utf8')
   const found = [...text.matchAll(ALERT)].map(
-    ({ groups: { name = '', severity = '', lasting = '', summary = '' } = {} }) => ({
+    ({ groups: { name = '', severity = '', lasting = '', summary = '', runbook = '' } = {} }) => ({
       name: `Jackdaw${name}`,
       severity,
       lasting,
       summary,
-      page: `${name.replace(/(?<=.)(?=[A-Z])/g, '-').toLowerCase()}.md`,
+      runbook,
     }),
   )
   const count = text.match(/^- alert:/gm)?.length

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { describedAlerts } from '../../scripts/tables/alerts.ts'
@@ -96,12 +96,11 @@ for (const [what, expressions] of [
 }
 
 test('every alert has a runbook, and every runbook an alert', () => {
-  const alerts = describedAlerts()
-  for (const { name, page } of alerts) {
-    assert.ok(existsSync(new URL(RUNBOOKS + page, root)), page)
-    assert.match(text(RUNBOOKS + page), new RegExp(`^# ${name}\n`))
-  }
-  assert.equal(readdirSync(new URL(RUNBOOKS, root)).toSorted(), alerts.map(({ page }) => page).toSorted())
+  const sections = readdirSync(new URL(RUNBOOKS, root)).flatMap((page) =>
+    [...text(RUNBOOKS + page).matchAll(/^## (.+)/gm)].map(([, name = '']) => `${name} ${page}#${name.toLowerCase()}`),
+  )
+  const links = describedAlerts().map(({ name, runbook }) => `${name} ${runbook}`)
+  assert.equal(links.toSorted(), sections.toSorted())
 })
 
 test('every alert has a severity', () => {

@@ -14,8 +14,7 @@ spec:
         {{- $applies := or $.Values.backup.enabled (ne .alert "JackdawBackupFailing") }}
         {{- if and $applies (not (has .alert ($.Values.metrics.prometheusRule.disabled | default list))) }}
         {{- $alert := . }}
-        {{- $page := trimPrefix "Jackdaw" .alert | kebabcase }}
-        {{- $_ := printf "%s/%s.md" (trimSuffix "/" $.Values.metrics.prometheusRule.runbookBaseUrl) $page | set .annotations "runbook_url" }}
+        {{- $_ := printf "%s/%s" (trimSuffix "/" $.Values.metrics.prometheusRule.runbookBaseUrl) .annotations.runbook_url | set .annotations "runbook_url" }}
         {{- with $.Values.metrics.prometheusRule.dashboardUrl }}
         {{- $_ := set $alert.annotations "dashboard_url" . }}
         {{- end }}

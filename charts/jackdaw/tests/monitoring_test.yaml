@@ -41,7 +41,7 @@ tests:
             annotations:
               summary: Fewer members are alive than expected.
               description: A member sees {{ $value }} of 5 members alive. The others serve all keys, but if another one fails, entries can be lost.
-              runbook_url: https://example.com/runbooks/member-missing.md
+              runbook_url: https://example.com/runbooks/cluster.md#jackdawmembermissing
               dashboard_url: https://example.com/d/jackdaw
       - matchRegex: { path: "spec.groups[0].rules[13].expr", pattern: "0.92 \\* .*jackdaw_container_memory_limit_bytes" }
       - lengthEqual: { path: "spec.groups[0].rules", count: 24 }
