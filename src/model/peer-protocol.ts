@@ -11,7 +11,7 @@ export const PROTOCOL_MAX = 4
  * The advice at the end of each error message about a member or a data directory with an
  * unsupported format.
  */
-export const MIGRATION_ADVICE = 'move the entries with backup and restore (docs/guides/backup.md)'
+export const MIGRATION_ADVICE = 'move the entries with backup and restore (docs/guides/upgrade.md)'
 
 /**
  * The highest feature level that this build supports. Members use the features of a level once all

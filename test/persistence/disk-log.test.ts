@@ -308,7 +308,7 @@ for (const [format, release] of [
     assert.is(
       refusal,
       `snapshot-1 was written by ${release} release of Jackdaw (format ${format}, not 8): ` +
-        'start that release again, and move the entries with backup and restore (docs/guides/backup.md)',
+        'start that release again, and move the entries with backup and restore (docs/guides/upgrade.md)',
     )
     assert.equal([[...other.files.keys()], other.usedBytes], [[...disk.files.keys()], disk.usedBytes])
   })
