@@ -102,7 +102,7 @@ export async function measureHttp(
 }
 
 /** Sets the keys `mixedKey(from)` and following to `HTTP_VALUE`. */
-export async function setPairs(server: Pick<ServerProcess, 'port'>, from: number, count: number): Promise<void> {
+async function setPairs(server: Pick<ServerProcess, 'port'>, from: number, count: number): Promise<void> {
   const pairs = Object.fromEntries(Array.from({ length: count }, (_, i) => [mixedKey(from + i), HTTP_VALUE]))
   await post(server, pairs)
 }

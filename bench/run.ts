@@ -1,15 +1,11 @@
 /**
- * `npm run bench`: measures the results of docs/concepts/benchmarks.md and
- * docs/internals/part-benchmarks.md. Servers run on one core and their load on the other. Each
+ * `npm run bench`: measures the tables of the documentation, see docs/concepts/benchmarks.md. Each
  * server is started on a free port and ended afterwards.
  *
  * `--rounds N` sets the number of rounds (5), except for the programs of `programs.ts`.
- * `--only` selects parts: a comma-separated list of
- * resp, http, memory, store, persistence, wait, placement, members, large, misses, full, hostile,
- * latency, cluster, failover, stop, patience, unsharded, collections, sizes, invalidation, near,
- * console, scale, aside, commands, paced, millions, away, zones, quota, hour, kubernetes and
- * scenarios. `--report FILE` is the input of the last two. `--store-mib N` sets the size of each
- * store in `millions` (1400). `--traces FOLDER` has further traces for `misses` and `full`.
+ * `--only` takes a comma-separated list of the names in `FIGURES`. `--report FILE` is the input of
+ * `kubernetes` and `scenarios`. `--store-mib N` sets the size of each store in `millions` (1400).
+ * `--traces FOLDER` has further traces for `misses`.
  * `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr.
  * A section of a page is written only by a run that has measured all of it.
  */
@@ -19,12 +15,10 @@ import { loadavg } from 'node:os'
 import { parseArgs } from 'node:util'
 import { whyNoNetwork } from '../test/support/namespaces.ts'
 import { measureCacheAside } from './cache-aside.ts'
-import { measureCluster, measureFailovers, measurePatience, measureStops } from './cluster/index.ts'
+import { measureAck, measureFailovers, measureStops } from './cluster/index.ts'
 import { measureLatency } from './cluster/latency.ts'
-import { measureUnsharded } from './cluster/unsharded.ts'
 import { measureHostile } from './hostile.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
-import { measureHttpCommands } from './http-commands.ts'
 import { loadSection, scenarioSection } from './kubernetes.ts'
 import { measureLargeValues } from './large-values.ts'
 import { MEMCACHED, REDIS } from './loader.ts'
@@ -39,15 +33,13 @@ import {
   whyUnsuitable,
 } from './machine.ts'
 import { measureMemory } from './memory.ts'
-import { measureFullMembers } from './misses/full-members.ts'
 import { measureMisses } from './misses/index.ts'
 import { measurePersistence } from './persistence.ts'
-import { measurePlacement } from './placement.ts'
 import { measureHour } from './production/hour.ts'
 import { measurePaced } from './production/paced.ts'
 import { measureAway, measureMillions, measureQuota } from './production/restarts.ts'
 import { measureZones } from './production/zones.ts'
-import { measurePrograms } from './programs.ts'
+import { measureProgram } from './programs.ts'
 import { type Section, sectionText, withReport, wrapped } from './report.ts'
 import { measureResp } from './resp.ts'
 import type { Plan } from './rounds.ts'
@@ -55,16 +47,12 @@ import { goServer, jackdaw, memcached, nginx, valkeyServer } from './servers.ts'
 import { measureMembers } from './three-members.ts'
 
 const MAIN_PAGE = 'docs/concepts/benchmarks.md'
-const PARTS_PAGE = 'docs/internals/part-benchmarks.md'
 const FAILURES_PAGE = 'docs/operating/failures.md'
 const DEFAULT_ROUNDS = 5
 const MOST_ROUNDS = 100
 
-/**
- * Benchmarks in the order of their execution, with one or several tables. They return `null` if a
- * program is not installed.
- */
-const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonly Section[] | null>>> = {
+/** Benchmarks in the order of their execution. They return `null` if a program is missing. */
+const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | null>>> = {
   async resp(plan) {
     if (!has('redis-benchmark')) return null
     const { installed, notes } = installedRivals('valkey-server')
@@ -77,10 +65,6 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
     const rival = installed.has('go') ? await goServer() : null
     const ceiling = installed.has('nginx') ? nginx(JSON.stringify(HTTP_VALUE)) : null
     return measureHttp(plan, { jackdaw: jackdaw('http'), rival, ceiling }, notes)
-  },
-
-  async commands(plan) {
-    return has('wrk') ? measureHttpCommands(plan, jackdaw('http')) : null
   },
 
   memory(plan) {
@@ -118,24 +102,18 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
     return options.report === undefined ? null : scenarioSection(options.report)
   },
 
-  store: (plan) => measurePrograms('store', plan),
-
   async persistence(plan) {
     if (!has('redis-benchmark')) return null
     const { installed, notes } = installedRivals('valkey-server')
     const own = [jackdaw('resp'), jackdaw('resp', MAX_MEMORY_MIB, true)] as const
     const pairs = installed.has('valkey-server') ? [own, [valkeyServer(), valkeyServer(0, true)] as const] : [own]
-    return [await measurePersistence(plan, pairs, notes), ...(await measurePrograms('disk', plan))]
+    return measurePersistence(plan, pairs, notes)
   },
 
   async wait(plan) {
     const { installed, notes } = installedRivals('valkey-server')
     const valkey = installed.has('valkey-server') ? [valkeyServer(MAX_MEMORY_MIB)] : []
     return measureLongestWait(plan, [jackdaw('resp', MAX_MEMORY_MIB), ...valkey], notes)
-  },
-
-  async placement(plan) {
-    return measurePlacement(plan)
   },
 
   async members(plan) {
@@ -150,16 +128,14 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
     return has('valkey-server') && has('memcached') && has('faketime') ? measureMisses(plan, options.traces) : null
   },
 
-  full: (plan) => measureFullMembers(plan, options.traces),
-
   hostile: measureHostile,
 
   async latency() {
     return hasNetwork() ? measureLatency() : null
   },
 
-  async cluster(plan) {
-    return hasNetwork() ? measureCluster(plan.quick) : null
+  async ack(plan) {
+    return hasNetwork() ? measureAck(plan.quick) : null
   },
 
   async failover(plan) {
@@ -170,37 +146,16 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
     return hasNetwork() ? measureStops(plan.quick) : null
   },
 
-  async patience(plan) {
-    return hasNetwork() ? measurePatience(plan.quick) : null
-  },
-
-  async unsharded(plan) {
-    return hasNetwork() ? measureUnsharded(plan.quick) : null
-  },
-
-  async collections(plan) {
-    return has('valkey-server') && hasNetwork() ? measurePrograms('collections', plan) : null
-  },
-
   async sizes(plan) {
-    return has('valkey-server') ? measurePrograms('sizes', plan) : null
+    return has('valkey-server') ? measureProgram('sizes', plan) : null
   },
 
-  invalidation: (plan) => measurePrograms('invalidation', plan),
-
-  near: (plan) => measurePrograms('near', plan),
-
-  async console(plan) {
-    return has('redis-benchmark') && has('chromium') ? measurePrograms('console', plan) : null
-  },
-
-  scale: (plan) => measurePrograms('scale', plan),
+  scale: (plan) => measureProgram('scale', plan),
 }
 
 /** The benchmarks of each section of the page. */
 const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>> = {
   bench: { page: MAIN_PAGE, names: ['resp', 'http'] },
-  'bench commands': { page: 'docs/reference/http-commands.md', names: ['commands'] },
   'bench aside': { page: MAIN_PAGE, names: ['aside'] },
   'bench paced': { page: MAIN_PAGE, names: ['paced'] },
   'bench millions': { page: 'docs/concepts/scaling.md', names: ['millions'] },
@@ -211,26 +166,17 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   'bench kubernetes': { page: MAIN_PAGE, names: ['kubernetes'] },
   'bench scenarios': { page: 'docs/internals/kubernetes-tests.md', names: ['scenarios'] },
   'bench memory': { page: MAIN_PAGE, names: ['memory'] },
-  'bench latency': { page: MAIN_PAGE, names: ['latency'] },
+  'bench latency': { page: FAILURES_PAGE, names: ['latency'] },
   'bench members': { page: MAIN_PAGE, names: ['members'] },
-  'bench cluster': { page: MAIN_PAGE, names: ['cluster'] },
+  'bench ack': { page: MAIN_PAGE, names: ['ack'] },
   'bench failover': { page: FAILURES_PAGE, names: ['failover'] },
   'bench stop': { page: FAILURES_PAGE, names: ['stop'] },
-  'bench patience': { page: FAILURES_PAGE, names: ['patience'] },
-  'bench store': { page: PARTS_PAGE, names: ['store'] },
-  'bench wait': { page: PARTS_PAGE, names: ['wait'] },
-  'bench unsharded': { page: PARTS_PAGE, names: ['unsharded'] },
-  'bench persistence': { page: PARTS_PAGE, names: ['persistence'] },
-  'bench placement': { page: 'docs/concepts/scaling.md', names: ['placement'] },
-  'bench collections': { page: PARTS_PAGE, names: ['collections'] },
-  'bench invalidation': { page: PARTS_PAGE, names: ['invalidation'] },
-  'bench near': { page: PARTS_PAGE, names: ['near'] },
-  'bench console': { page: PARTS_PAGE, names: ['console'] },
+  'bench wait': { page: MAIN_PAGE, names: ['wait'] },
+  'bench persistence': { page: MAIN_PAGE, names: ['persistence'] },
   'bench scale': { page: 'docs/concepts/scaling.md', names: ['scale'] },
   'bench sizes': { page: 'docs/operating/sizing.md', names: ['sizes'] },
   'bench large': { page: 'docs/operating/sizing.md', names: ['large'] },
   'bench misses': { page: 'docs/concepts/eviction.md', names: ['misses'] },
-  'bench full': { page: 'docs/concepts/eviction.md', names: ['full'] },
   'bench hostile': { page: 'docs/operating/sizing.md', names: ['hostile'] },
 }
 
@@ -259,13 +205,13 @@ moveToLoadCore()
 await run()
 
 async function run(): Promise<void> {
-  const sections = new Map<string, readonly Section[]>()
+  const sections = new Map<string, Section>()
   for (const name of chosen) {
     try {
       const measured = await FIGURES[name]?.(plan)
       if (!measured) continue
-      sections.set(name, [measured].flat())
-      for (const section of [measured].flat()) console.log(`${sectionText(section)}\n`)
+      sections.set(name, measured)
+      console.log(`${sectionText(measured)}\n`)
     } catch (error) {
       process.exitCode = 1
       console.error(`${name}: ${(error as Error).message}`)

@@ -1,4 +1,4 @@
-/** The members of a benchmark: real processes in network namespaces, pinned to cores. */
+/** The members of a benchmark: real processes in network namespaces. */
 import { availableParallelism } from 'node:os'
 import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { Network } from '../../test/support/namespaces.ts'
@@ -7,13 +7,7 @@ import { RawClient } from '../../test/support/raw-resp.ts'
 
 export interface MembersPlan {
   readonly hosts: number
-  /** Number of members that start first and that all members know. Default: all. */
-  readonly seeds?: number
   readonly flags?: Flags
-  /** The core of a member. Default: all cores. */
-  readonly core?: (host: number) => number
-  /** Environment variables of a member, as `NAME=value`. */
-  readonly env?: (host: number) => readonly string[]
 }
 
 /** The benchmark itself is pinned to one core, which the members must not inherit. */
@@ -24,12 +18,12 @@ export async function withMembers<T>(
   plan: MembersPlan,
   measure: (members: NetworkedMembers, network: Network) => Promise<T>,
 ): Promise<T> {
-  const { hosts, seeds = hosts, flags = {}, core, env = () => [] } = plan
+  const { hosts, flags = {} } = plan
   const network = new Network(hosts)
   const members = new NetworkedMembers(network, {
-    seeds,
+    seeds: hosts,
     flags: { 'max-memory-bytes': '2GiB', ...flags },
-    wrap: (host) => ['env', ...env(host), 'taskset', '--cpu-list', String(core?.(host) ?? ALL_CORES)],
+    wrap: () => ['taskset', '--cpu-list', ALL_CORES],
   })
   try {
     await members.startAll()

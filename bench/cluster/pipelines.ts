@@ -7,15 +7,13 @@
  */
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { RESP_PORT } from '../../test/support/networked-members.ts'
 import { encodeCommand } from '../../test/support/raw-resp.ts'
 
 export type Command = 'GET' | 'SET'
 
 export interface PipelinePlan {
   readonly address: string
-  /** Default: the port of `NetworkedMembers`. */
-  readonly port?: number
+  readonly port: number
   readonly connections: number
   readonly depth: number
   readonly command: Command
@@ -28,7 +26,7 @@ const SILENCE_MS = 30_000
 
 /** Returns the requests per second. Rejects if a response is wrong or missing. */
 export async function runPipelines(plan: PipelinePlan): Promise<number> {
-  const { address, port = RESP_PORT, connections, depth, command, keys, value, requests } = plan
+  const { address, port, connections, depth, command, keys, value, requests } = plan
   const { request, reply } = respCommand(command, value)
   const batches: Buffer[] = []
   for (let at = 0; at + depth <= keys.length; at += depth)

@@ -18,10 +18,10 @@ import { chartOf, type Panel } from './chart.ts'
 import { MEMCACHED, replay, resp } from './replay.ts'
 import { dataBytesOf, generatedTraces, type Trace, tracesIn } from './traces.ts'
 
-export const MIB: number = 2 ** 20
+const MIB = 2 ** 20
 const HOUR_MS = 3_600_000
 /** The smallest memory, as a share of the data of a trace. It is doubled twice. */
-export const SMALLEST_SHARE = 0.1
+const SMALLEST_SHARE = 0.1
 const READS_PER_MS = 12
 const MIN_REPLAY_MS = 10_000
 
@@ -101,7 +101,7 @@ async function onJackdaw({ trace, mib, durationMs }: Run, flags: Record<string, 
   const [server] = (await jackdawMembers(1, given, { cores: BOTH_CORES })) as [ServerProcess]
   try {
     await limitMemory(server, mib)
-    const missRatio = await replay(trace, [server.port], resp((1000 * durationMs) / HOUR_MS), durationMs)
+    const missRatio = await replay(trace, server.port, resp((1000 * durationMs) / HOUR_MS), durationMs)
     const { advice } = (await (await fetch(`http://${HOST}:${server.httpPort}/top`)).json()) as TopReport
     return { missRatio, projected: advice?.sizes.find(({ factor }) => factor === 2)?.missRatio }
   } finally {
@@ -114,7 +114,7 @@ async function onValkey({ trace, mib, durationMs }: Run, policy: string): Promis
   const server = await startRival('valkey-server', args, durationMs)
   try {
     await limitMemory(server, mib)
-    return { missRatio: await replay(trace, [server.port], resp(1000), durationMs) }
+    return { missRatio: await replay(trace, server.port, resp(1000), durationMs) }
   } finally {
     await server.end()
   }
@@ -135,7 +135,7 @@ async function onMemcached({ trace, mib, durationMs }: Run): Promise<Result> {
   ]
   const server = await startRival('memcached', args, durationMs)
   try {
-    return { missRatio: await replay(trace, [server.port], MEMCACHED, durationMs) }
+    return { missRatio: await replay(trace, server.port, MEMCACHED, durationMs) }
   } finally {
     await server.end()
   }
@@ -152,7 +152,7 @@ async function startRival(
 }
 
 /** Sets the limit to `mib` above the memory of the empty server. */
-export async function limitMemory({ port }: ServerProcess, mib: number): Promise<void> {
+async function limitMemory({ port }: ServerProcess, mib: number): Promise<void> {
   const client = await RawClient.connect({ host: HOST, port })
   const emptyBytes = Number(/used_memory:(\d+)/.exec((await client.ask('INFO', 'memory')).toString())?.[1])
   const reply = await client.ask('CONFIG', 'SET', 'maxmemory', String(emptyBytes + Math.round(mib * MIB)))
@@ -160,7 +160,7 @@ export async function limitMemory({ port }: ServerProcess, mib: number): Promise
   if (reply.toString() !== '+OK\r\n') throw new Error(`cannot set the memory limit: ${reply}`)
 }
 
-export function points(share: number | undefined): string {
+function points(share: number | undefined): string {
   return share === undefined || Number.isNaN(share) ? '-' : (100 * share).toFixed(1)
 }
 

@@ -42,22 +42,17 @@ export const MEMCACHED: Protocol = {
   written: ['HD', 'SERVER_ERROR out of memory storing object'],
 }
 
-/**
- * Spreads the reads over `durationMs`, and returns the miss ratio. The batches go to the `ports` in
- * turn. Throws if a request fails.
- */
+/** Spreads the reads over `durationMs`, and returns the miss ratio. Throws if a request fails. */
 export async function replay(
   { reads }: Trace,
-  ports: readonly number[],
+  port: number,
   protocol: Protocol,
   durationMs: number,
 ): Promise<number> {
-  const sockets = ports.map((port) => connect({ host: HOST, port, noDelay: true }))
-  await Promise.all(sockets.map((socket) => once(socket, 'connect')))
-  const connections = sockets.map((socket) => ({ socket, lines: linesOf(socket, protocol) }))
-  let turn = 0
+  const socket = connect({ host: HOST, port, noDelay: true })
+  await once(socket, 'connect')
+  const lines = linesOf(socket, protocol)
   const ask = async (requests: readonly string[]): Promise<string[]> => {
-    const { socket, lines } = connections[turn++ % connections.length] as (typeof connections)[number]
     socket.write(requests.join(''), 'latin1')
     const replies: string[] = []
     while (replies.length < requests.length) replies.push(...(await lines.next()).value)
@@ -89,7 +84,7 @@ export async function replay(
       misses += missed.length
     }
   } finally {
-    for (const socket of sockets) socket.destroy()
+    socket.destroy()
   }
   return misses / reads.length
 }
