@@ -43,12 +43,7 @@ export const MEMCACHED: Protocol = {
 }
 
 /** Spreads the reads over `durationMs`, and returns the miss ratio. Throws if a request fails. */
-export async function replay(
-  { reads }: Trace,
-  port: number,
-  protocol: Protocol,
-  durationMs: number,
-): Promise<number> {
+export async function replay({ reads }: Trace, port: number, protocol: Protocol, durationMs: number): Promise<number> {
   const socket = connect({ host: HOST, port, noDelay: true })
   await once(socket, 'connect')
   const lines = linesOf(socket, protocol)

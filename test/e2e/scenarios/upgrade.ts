@@ -50,8 +50,8 @@ export const upgradedValues: Scenario = {
 }
 
 /**
- * The guarantees of docs/decisions/cluster.md#25-feature-level, from this build to the same build with
- * the next feature level.
+ * The guarantees of docs/decisions/cluster.md#25-feature-level, from this build to the same build
+ * with the next feature level.
  */
 export const upgradedVersion: Scenario = {
   name: 'helm upgrade raises the feature level after the last pod, can be rolled back until then, and fails no request',
