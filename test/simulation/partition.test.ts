@@ -79,10 +79,7 @@ for (const seed of [1, 2]) {
       assert.equal(writeAll(run, minority, `refused ${round}`), new Map([['PARTITIONED', 2 * KEYS]]))
       assert.ok(run.clock.now() - begunMs < 50, 'the writes are refused immediately')
       const read = readAll(run, minority)
-      assert.equal(
-        [...read.keys()].filter((answer) => answer !== 'before' && answer !== 'miss'),
-        [],
-      )
+      assert.equal([...read.keys()].sort(), ['TRY_AGAIN', 'before'], 'a key without a copy here is no miss')
       assert.ok((read.get('before') ?? 0) > KEYS, 'reads are still served')
       if (round === 'early') run.clock.advance(40_000)
     }

@@ -4,7 +4,7 @@
  *
  * A member executes a request only if it is the primary of the slot, is not fenced (`fence.ts`),
  * does not wait for a majority lease (`majority-lease.ts`), and no transaction has locked the slot.
- * As an exception, a member of a store that is cut off answers reads for slots without a primary.
+ * As an exception, a member of a store that is cut off answers reads from its complete copies.
  * Every request passes these checks, so they allocate nothing.
  */
 
@@ -71,15 +71,14 @@ export class Admission {
 
   /**
    * Whether this member refuses writes, and answers reads in place of a primary that it cannot
-   * reach. With volumes, the data outlives that primary, so only a complete copy may answer.
+   * reach. Only a complete copy may answer: a store must not report its keys as missing.
    */
   #readsAlone(slot: number): boolean {
     const table = this.#table
     if (!this.#lease.refusesWrites || this.#fence.isFenced || table.unowned.has(slot)) return false
-    const { members, store } = this.#context
     const { name, generation } = table.knownTerm(slot)
-    if (!this.#failover.isCutOff || !members.isGone(name, generation)) return false
-    return store.log === null || (table.isCopyComplete(slot) && !table.restored.has(slot))
+    if (!this.#failover.isCutOff || !this.#context.members.isGone(name, generation)) return false
+    return table.isCopyComplete(slot) && !table.restored.has(slot)
   }
 
   #serves(slot: number): boolean {
