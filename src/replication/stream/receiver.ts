@@ -127,11 +127,13 @@ export class ReplicationReceiver {
   lastHeardMs: number
   /**
    * Two sets of slots in which this member could not store a write. `#refused` has the slots that
-   * were not reported to the primary yet. `#refusedOnLink` also has those that were reported. It is
-   * sent again after a reconnect, because an earlier report may have been lost with the connection.
+   * were not reported to the primary yet. `#unconfirmedRefusals` also has those whose report may be
+   * lost with the connection. They are reported again after a reconnect, until the primary echoes a
+   * time after `#refusalsSentMs`.
    */
   #refused: SlotSet | null = null
-  #refusedOnLink: SlotSet | null = null
+  #unconfirmedRefusals: SlotSet | null = null
+  #refusalsSentMs = 0
   /**
    * Three things that the next acknowledgement reports to the primary: the slots whose snapshots
    * this member declines, the bytes that the primary should evict, and the keys that clients have
@@ -192,7 +194,7 @@ export class ReplicationReceiver {
     assert(sameProcess(link.peer, this.peer), 'a stream continues with another process')
     this.#link?.close()
     this.#link = link
-    this.#refused = this.#refusedOnLink
+    this.#refused = this.#unconfirmedRefusals
     this.#statusDue = true
     this.#ackSoon()
   }
@@ -289,8 +291,8 @@ export class ReplicationReceiver {
     if (slot < 0) return
     this.#refused ??= new SlotSet()
     this.#refused.add(slot)
-    this.#refusedOnLink ??= new SlotSet()
-    this.#refusedOnLink.add(slot)
+    this.#unconfirmedRefusals ??= new SlotSet()
+    this.#unconfirmedRefusals.add(slot)
   }
 
   /** Tells the primary that this member declines the snapshots of these slots for now. */
@@ -321,6 +323,7 @@ export class ReplicationReceiver {
     const { echo, hasChanges, indexes } = this.#progress
     if (indexes !== 0) this.#events.keepIndexes(indexes)
     if (echo === 0) return
+    if (this.#refused === null && echo > this.#refusalsSentMs) this.#unconfirmedRefusals = null
     this.upToDateAtMs = echo
     this.changesUntilMs = hasChanges ? echo : Number.NEGATIVE_INFINITY
   }
@@ -365,6 +368,7 @@ export class ReplicationReceiver {
         reads: this.#reads.view(),
       }),
     )
+    if (this.#refused !== null) this.#refusalsSentMs = this.#ackedMs
     this.#wantsHeartbeat = false
     this.#refused = this.#declined = null
     this.#evictBytes = 0

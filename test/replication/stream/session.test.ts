@@ -269,7 +269,17 @@ test('a write that the replica had no memory for is not confirmed, even across l
   session.disconnect()
   session.connect()
   session.clock.advance(5)
-  assert.equal(events, ['3 void'])
+  assert.equal(events.splice(0), ['3 void'])
+  // Once the primary has shown that it has the refusal, a new link does not repeat it.
+  for (let i = 0; i < 2; i++) write(4)
+  session.back?.hold()
+  session.write('k3')
+  session.sender.onAcknowledged(3, (arrival) => events.push(`3 ${arrival}`))
+  session.clock.advance(5)
+  session.disconnect()
+  session.connect()
+  session.clock.advance(5)
+  assert.is(events.at(-1), '3 held')
 })
 
 test('nothing is sent on a link until the replica has reported its position', () => {
