@@ -377,13 +377,15 @@ export interface SlotStatusRequest {
   readonly orphaned:
     | Slots
     | undefined;
-  /** In a store: the ballots for these slots, which the receiver adopts before it responds. */
+  /** The ballots for the slots without a primary, which the receiver adopts before it responds. */
   readonly ballots: readonly TermSlots[];
 }
 
 /** Also the record of a member's copies in its data directory. */
 export interface SlotStatuses {
   readonly statuses: readonly SlotStatus[];
+  /** In a response: the slots whose primary the member considers to be running. */
+  readonly served?: Slots | undefined;
 }
 
 export interface SlotStatus {
@@ -2164,13 +2166,16 @@ export const SlotStatusRequest: MessageFns<SlotStatusRequest> = {
 };
 
 function createBaseSlotStatuses(): SlotStatuses {
-  return { statuses: [] };
+  return { statuses: [], served: undefined };
 }
 
 export const SlotStatuses: MessageFns<SlotStatuses> = {
   encode(message: SlotStatuses, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.statuses) {
       SlotStatus.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.served !== undefined) {
+      Slots.encode(message.served, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -2194,6 +2199,14 @@ export const SlotStatuses: MessageFns<SlotStatuses> = {
             }
 
             message.statuses.push(SlotStatus.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.served = Slots.decode(reader, reader.uint32());
             continue;
           }
         }

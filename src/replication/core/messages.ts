@@ -148,7 +148,7 @@ interface StatusGroup {
   readonly slots: SlotSet
 }
 
-export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => SlotStatus): Buffer {
+export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => SlotStatus, served?: SlotSet): Buffer {
   // Slots with equal statuses are encoded together as one group. The groups are indexed by term to
   // find a slot's group quickly, because most slots of one term have the same status.
   const byTerm = new Map<Term | null, StatusGroup[]>()
@@ -160,7 +160,8 @@ export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => Slo
     if (group === undefined) byTerm.set(term, [...groups, { status, slots: SlotSet.of([slot]) }])
     else group.slots.add(slot)
   }
-  return encode(proto.SlotStatuses, { statuses: [...byTerm.values()].flat().map(statusToProto) })
+  const statuses = [...byTerm.values()].flat().map(statusToProto)
+  return encode(proto.SlotStatuses, { statuses, served: served && slotsToProto(served) })
 }
 
 function statusToProto({ status: { term, copy, inSync, since }, slots }: StatusGroup): proto.SlotStatus {
@@ -200,6 +201,8 @@ function isSameStatus({ term, copy, inSync, since }: SlotStatus, other: SlotStat
 export class SlotStatuses {
   /** The distinct statuses in the response. */
   readonly all: SlotStatus[] = []
+  /** The slots whose primary the responding member considers to be running. */
+  readonly served: SlotSet = new SlotSet()
   /** By slot: the index of its status in `all` plus one, or 0 if it has no status. */
   readonly #numbers = new Uint16Array(SLOT_COUNT)
 
@@ -217,9 +220,10 @@ export class SlotStatuses {
 }
 
 export function decodeSlotStatus(body: Buffer): SlotStatuses {
-  const groups = decode(proto.SlotStatuses, body).statuses
+  const { statuses: groups, served } = decode(proto.SlotStatuses, body)
   atMost(groups.length, SLOT_COUNT, 'the number of statuses')
   const statuses = new SlotStatuses()
+  if (served !== undefined) statuses.served.addAll(slotsFromProto(served))
   for (const group of groups) statuses.add(statusFromProto(group), slotsFromProto(group.slots))
   return statuses
 }

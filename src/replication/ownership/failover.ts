@@ -6,6 +6,9 @@
  * takes over, and begins a new history with that copy alone. Without any copy, the preference order
  * decides, and the slot starts empty. The other candidates ask again a little later.
  *
+ * A candidate that was cut off can wrongly consider a primary dead. So it takes no slot whose
+ * primary most of the others consider to be running, as with the pre-vote of Raft.
+ *
  * The option `partition` decides which copies count, and how long a slot waits for absent members:
  *
  * - A store (`refuse`) needs a quorum, and waits for as long as `in-sync-rule.ts` says. The best
@@ -127,9 +130,10 @@ interface Choice {
 /**
  * The reason why this member does not take a slot over yet. `unknown`: it waits for members that
  * discovery expects. `few`: it sees only a minority of the cluster. `better`: another member is a
- * better candidate. `absent`: an absent member may have writes that the others lack.
+ * better candidate. `absent`: an absent member may have writes that the others lack. `served`: most
+ * other members consider the primary to be running.
  */
-type Wait = 'unknown' | 'few' | 'better' | 'absent'
+type Wait = 'unknown' | 'few' | 'better' | 'absent' | 'served'
 
 export class Failover {
   readonly #context: Context
@@ -198,7 +202,8 @@ export class Failover {
       table.batch(() => {
         for (const [ballot, some] of termsFromProto(request.ballots)) for (const slot of some) table.adopt(slot, ballot)
       })
-      respond?.(encodeSlotStatus(slots, (slot) => volume.statusOf(slot)))
+      const served = slots.copy().removeAll(table.unowned).removeAll(this.#orphaned())
+      respond?.(encodeSlotStatus(slots, (slot) => volume.statusOf(slot), served))
     })
   }
 
@@ -391,7 +396,7 @@ export class Failover {
     this.#findUnowned(nowMs)
     const circumstances = this.#circumstances(round)
     this.isUnused = circumstances.isUnused
-    const waits: Record<Wait, number> = { unknown: 0, few: 0, better: 0, absent: 0 }
+    const waits: Record<Wait, number> = { unknown: 0, few: 0, better: 0, absent: 0, served: 0 }
     const takeovers = new Map<number, Takeover>()
     const [waitingSlots, awaited] = [new SlotSet(), new Set<string>()]
     const { name } = self()
@@ -422,6 +427,8 @@ export class Failover {
       if (lost > 0) logger.warn({ slots: lost }, LOST)
       this.#takeOver(takeovers, new Map())
     }
+    // Usually the news of the primary's death is on its way to the others.
+    if (waits.served > 0) this.#notBeforeMs = nowMs + RETRY_MS
     if (hasBallots) this.#notBeforeMs = nowMs
   }
 
@@ -498,6 +505,8 @@ export class Failover {
     const { leaving, members, partition, self, startWaitMs, table } = this.#context
     const { quorum, isAnyUnknown, isUnused } = circumstances
     const known = table.term(slot)
+    if (known !== null && circumstances.unreachable.includes(known.name) && isServed(slot, known, round))
+      return 'served'
     const choice =
       partition === 'refuse'
         ? this.#chooseForStore(slot, all, verdict, circumstances)
@@ -685,6 +694,14 @@ export class Failover {
     // end of this turn, and their writes must be replicated.
     replicas.ownershipTaken(term, slots)
   }
+}
+
+/** Whether most members that have responded consider the primary of `term` to be running. */
+function isServed(slot: number, term: Term, { responses }: Round): boolean {
+  let count = 0
+  for (const response of responses.values())
+    if (response.served.has(slot) && sameProcess(response.get(slot)?.term ?? null, term)) count++
+  return 2 * count > responses.size
 }
 
 const NOTHING_TO_LOSE: Verdict = { set: null, awaited: [], isWhole: true }

@@ -29,6 +29,11 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: '../placement/term.test.ts',
     test: 'a minority term wins over the terms that were transferred before its own source',
   },
+  'failover-without-pre-vote': {
+    consequence: 'a member that returns from an isolation empties the slots of a primary that it considers dead',
+    rewrites: [{ file: 'replication/ownership/failover.ts', find: '2 * count > responses.size', replace: 'false' }],
+    seed: 122802,
+  },
   'failover-while-leaving': {
     consequence: 'members take over the slots of a leaving primary before the end of its stream has arrived',
     rewrites: [
