@@ -77,7 +77,7 @@ export const NO_GENERATION = 0
 /**
  * Returns the ballot for a term, as in the first phase of Paxos. A ballot ranks directly below its
  * term and names no process. So a member that adopts it follows no lower term any more, and the
- * slot has no primary. Only stores use ballots.
+ * slot has no primary.
  */
 export function ballotOf(term: Term): Term {
   return { ...term, generation: NO_GENERATION }

@@ -6,8 +6,11 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { TRANSFER_SYNC_MS } from '../../src/replication/options.ts'
+import { InSyncSets } from '../../src/replication/replicas/in-sync-sets.ts'
 import { Replicas } from '../../src/replication/replicas/replicas.ts'
-import { cluster } from '../support/cluster.ts'
+import { cluster, type Instance, set } from '../support/cluster.ts'
+import { keysOf, partOf, Scene } from '../support/scene.ts'
 
 const test = suite('simulation: a cut link during a transfer')
 
@@ -42,6 +45,29 @@ test('slots transferred over a cut link are taken back within seconds, through a
   run.network.joinAll()
   run.untilAgreed(60_000)
   run.close()
+})
+
+test('if the old primary crashes instead, the furthest copy takes over, and not the target', () => {
+  for (const partition of ['serve', 'refuse'] as const) {
+    const run = new Scene({ nodes: 3, seed: 1, replicas: 2, node: { partition } })
+    const [source, survivor] = run.members as [Instance, Instance]
+    const keys = keysOf('key-', 300).filter((key) => partOf(source, key) === 'primary')
+    run.setAll(source, keys, 'old')
+    run.calm()
+    const { mayTransfer } = InSyncSets.prototype
+    // The target misses the last writes and the transfer record. The third member gets both.
+    InSyncSets.prototype.mayTransfer = function (slot, sender): boolean {
+      InSyncSets.prototype.mayTransfer = mayTransfer
+      run.network.cut(source.host, run.instance(sender.peer.name).host)
+      for (const key of keys) set(source, key, 'new', () => {})
+      run.clock.after(TRANSFER_SYNC_MS + 20, () => run.kill(source.name))
+      return mayTransfer.call(this, slot, sender)
+    }
+    source.node.internals.replication.leave()
+    run.clock.advance(15_000)
+    assert.equal([run.members.length, run.read(survivor, keys)], [2, ['new']], partition)
+    run.close()
+  }
 })
 
 test.run()

@@ -305,7 +305,7 @@ export class SlotTable {
    * term of the live primary wins even if its rank is lower, so that the slot can be taken over. A
    * term of the ended primary replaces the known term only if it is both higher and later, and the
    * local member is the current primary. The local member is then deposed, because other members
-   * have writes that it lacks.
+   * have writes that it lacks. A higher and later ballot replaces the term at every member.
    */
   adopt(slot: number, term: Term): boolean {
     const known = this.term(slot)
@@ -394,7 +394,7 @@ export class SlotTable {
     const gone = this.#events.isGone(term.name, term.generation)
     if (gone === this.#events.isGone(known.name, known.generation)) return order > 0
     const later = compareAges(term, known) > 0
-    return gone ? role === Role.Primary && order > 0 && later : order > 0 || later
+    return gone ? (role === Role.Primary || isBallot(term)) && order > 0 && later : order > 0 || later
   }
 
   #setCopy(slot: number, term: Term | null, isComplete: boolean): void {

@@ -317,12 +317,18 @@ export class Failover {
       if (this.hasBetterCopy(slot)) unownedSlots.add(slot)
     const without = unownedSlots.copy()
     // Some slots name this member as their primary although it is not, because it rejected the last
-    // step of their transfer. They have no active primary, so they are added too.
-    for (const slot of table.ownedBy(me.name, me.generation).copy().removeAll(table.activeSlots).removeAll(without)) {
+    // step of their transfer. If the old primary does not take them back, a ballot just above that
+    // term tells all members that the slots have no primary.
+    const idle = new SlotSet()
+    for (const slot of table.ownedBy(me.name, me.generation).copy().removeAll(table.activeSlots)) {
       without.add(slot)
       this.#dirty = true
       const sinceMs = this.#unownedSinceMs[slot] as number
-      if (sinceMs >= 0 && nowMs - sinceMs >= IDLE_TRANSFER_MS) unownedSlots.add(slot)
+      if (sinceMs >= 0 && nowMs - sinceMs >= IDLE_TRANSFER_MS) idle.add(slot)
+    }
+    for (const [term, slots] of table.byTerm(idle)) {
+      const ballot = ballotOf({ ...term, ms: term.ms + 1 })
+      for (const slot of slots) table.adopt(slot, ballot)
     }
     for (const slot of this.#withoutOwner.removeAll(without)) this.#unownedSinceMs[slot] = -1
     // If no term was known for a slot and one has now been learned, the slot's waiting time before
@@ -518,17 +524,11 @@ export class Failover {
       (a, b) => compareCopies(b.copy, a.copy) || (this.#precedes(slot, a.name, b.name) ? -1 : 1),
     )
     const own = choice.offers.find(({ name }) => name === self().name)
-    // This member normally leaves the slot to a better candidate. It must not do so if the slot's
-    // term already names this member, as after a failed transfer. The other members then consider
-    // this member the primary, so none of them would take over. In a store, the ballot ends that
-    // term, and the next round chooses again.
-    if (!sameProcess(known, self())) {
-      const hasLiveOwner = known !== null && !members.isGone(known.name, known.generation)
-      // A copy is given up only after it has been compared with that of the primary.
-      if (own === undefined && hasLiveOwner && round.responses.has(known.name)) table.copyIncomplete(slot)
-      if (own !== best) return 'better'
-      if (own === undefined && (hasLiveOwner || leaving() || this.#hasPredecessors(slot, round))) return 'better'
-    }
+    const hasLiveOwner = known !== null && !members.isGone(known.name, known.generation)
+    // A copy is given up only after it has been compared with that of the primary.
+    if (own === undefined && hasLiveOwner && round.responses.has(known.name)) table.copyIncomplete(slot)
+    if (own !== best) return 'better'
+    if (own === undefined && (hasLiveOwner || leaving() || this.#hasPredecessors(slot, round))) return 'better'
     const isNew = known === null && verdict.set === null
     const hasQuorum =
       partition === 'refuse'
@@ -567,7 +567,9 @@ export class Failover {
       const hasStopped =
         known === null ||
         this.#waitingSlots.has(slot) ||
-        (members.isGone(known.name, known.generation) && !circumstances.unreachable.includes(known.name))
+        (!isBallot(known) &&
+          members.isGone(known.name, known.generation) &&
+          !circumstances.unreachable.includes(known.name))
       if (hasStopped && leaving()) return 'absent'
       if (!live.some(({ copy }) => copy.isComplete)) {
         const isExpected = awaited.some((name) => !members.isScaledDown(name))
