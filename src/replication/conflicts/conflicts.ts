@@ -114,13 +114,13 @@ export class Conflicts {
    * writes may be missing, so that the keys of those writes are later sent to the new primary.
    */
   onHistoryChanged(slot: number, before: Term, term: Term): void {
-    const { table } = this.#context
+    const { partition, table } = this.#context
     // If the new term continues the same history of writes as this member's own copy, none of this
     // member's writes is lost.
-    const own = table.copyTerm(slot) ?? before
-    if (isBallot(term) || (!isBallot(own) && sameHistory(own, term))) return
+    const own = table.copyTerm(slot)
+    if (isBallot(term) || sameHistory(own ?? before, term)) return
     const shared = { ms: this.#sharedStampMs, counter: 0 }
-    const fork = laterStamp(forkOf(own, before, term) ?? shared, shared)
+    const fork = laterStamp(forkOf(own, before, term, partition === 'refuse') ?? shared, shared)
     const writtenStampMs = this.log.writtenStampMs(slot)
     if (writtenStampMs === 0 || writtenStampMs < fork.ms) return
     const earlier = this.#forks.get(slot)
@@ -310,13 +310,15 @@ function decodeParts(body: Buffer): Part[] {
  * `term`, or `null` if the terms do not show it. `own` is the term of this member's copy, and
  * `before` is the term that `term` replaces.
  */
-function forkOf(own: Term, before: Term, term: Term): Stamp | null {
+function forkOf(own: Term | null, before: Term, term: Term, isStore: boolean): Stamp | null {
   // The primary from which the losing history has forked may have kept the slot all along.
   if (sameProcess(before.history.source, term) && compareStamps(term.history, before.history.fork) <= 0)
     return before.history.fork
   // Otherwise the new history must continue the one that this member has followed, or start empty.
-  // In a store, a member without a copy has handed its writes over.
+  // In a store, it may also continue this member's copy. A member without one has handed its
+  // writes over.
   const { fork, source } = term.history
-  const isDirect = source === null || isBallot(own) || sameProcess(source, isBallot(before) ? own : before)
+  const isDirect =
+    source === null || sameProcess(source, before) || (isStore && (own === null || sameProcess(source, own)))
   return isDirect ? fork : null
 }

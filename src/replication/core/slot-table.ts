@@ -58,8 +58,8 @@ export interface SlotTableEvents {
   onDeposed(slot: number, before: Term, by: Term): void
   /**
    * Called when this member learns of a failover of the slot: the new term `by` belongs to a
-   * different history of writes than the term `before`, or `before` is a ballot. The call comes
-   * before this member's role changes.
+   * different history of writes, or follows a ballot. `before` is the last term that was not a
+   * ballot. The call comes before this member's role changes.
    */
   onHistoryChanged(slot: number, before: Term, by: Term): void
 }
@@ -106,6 +106,8 @@ export class SlotTable {
   readonly changedCopies = new SlotSet()
   readonly #events: SlotTableEvents
   readonly #terms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
+  /** By slot: the last term that named a primary, and so was not a ballot. */
+  readonly #primaryTerms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
   readonly #inSyncTerm: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
   readonly #copyTerms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
   readonly #roles = new Uint8Array(SLOT_COUNT)
@@ -407,13 +409,17 @@ export class SlotTable {
 
   #setTerm(slot: number, term: Term): void {
     const before = this.term(slot)
+    const primaryTerm = this.#primaryTerms[slot] ?? null
     this.#terms[slot] = term
     this.changedCopies.add(slot)
-    if (before !== null && !this.unowned.has(slot) && (isBallot(before) || !sameHistory(before, term))) {
+    if (before !== null && primaryTerm !== null && (isBallot(before) || !sameHistory(before, term))) {
       this.#failedOverMs[slot] = this.#events.nowMs()
-      this.#events.onHistoryChanged(slot, before, term)
+      this.#events.onHistoryChanged(slot, primaryTerm, term)
     }
-    if (!isBallot(term)) this.unowned.delete(slot)
+    if (!isBallot(term)) {
+      this.#primaryTerms[slot] = term
+      this.unowned.delete(slot)
+    }
     if (sameProcess(before, term)) return
     if (before !== null) {
       this.#ownerOf(before).slots.delete(slot)
