@@ -287,4 +287,14 @@ for (const [words, expected] of Object.entries({ 'INVALIDATE TAG y': 2, 'DEL k':
   })
 }
 
+scene('a refresh that keeps the tags is refused after one of them was invalidated', async ({ ask, lease }) => {
+  await ask('SET', 'k', 'first', 'PX', 60_000, 'TAGS', 1, 't')
+  const refresh = (token: string): Promise<string> =>
+    ask('SET', 'k', 'next', 'PX', 60_000, 'IFLEASE', token, 'KEEPTAGS')
+  assert.is(await refresh(await lease('REFRESH', 100_000)), 'OK')
+  const token = await lease('REFRESH', 100_000)
+  await ask('INVALIDATE', 'TAG', 't')
+  assert.equal([await refresh(token), await ask('EXISTS', 'k')], ['null', '0'])
+})
+
 test.run()

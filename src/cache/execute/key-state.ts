@@ -3,7 +3,7 @@ import { NO_BYTES } from '../../lib/bytes.ts'
 import { Entry, NEVER } from '../../model/entry.ts'
 import { EntryHandle } from '../../model/entry-handle.ts'
 import type { Version } from '../../model/version.ts'
-import { Condition, type Operation } from '../operation.ts'
+import { Condition, Flag, type Operation } from '../operation.ts'
 
 /** The result of looking up a key. The object is reused, and valid until the store changes. */
 export class KeyState {
@@ -72,6 +72,8 @@ export function conditionHolds(
     case Condition.IfEqual:
       return live && hasValue(found, operation)
     case Condition.IfLease:
+      // The entry whose tags should be kept may be missing because one of them was invalidated.
+      if (!live && (operation.flags & Flag.KeepTags) !== 0) return false
       return other !== null && isVersion(other, operation)
     case Condition.IfPersistent:
       return live && found.expiresAtMs === NEVER
