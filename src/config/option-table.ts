@@ -430,7 +430,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallbackText: 'refuse if `evictionPolicy` is noeviction at the start, else serve',
     doc:
       'Accept (`serve`) or reject (`refuse`) writes while this member reaches no majority of the expected members. With `serve`, one side wins later, and ' +
-      'the keys that the others wrote are evicted if the policy allows it. With `refuse` on all members, two members never accept writes for one key at the same time, and a slot waits for an absent member that may have its latest writes.',
+      'the keys that the others wrote are evicted if the policy allows it. With `refuse` on all members, only the majority accepts writes, and a slot waits for an absent member that may have its latest writes.',
   },
   startWaitMs: {
     type: { kind: 'integer', unit: 'ms', min: 1000, max: 3_600_000 },
@@ -631,7 +631,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   logLevel: {
     type: { kind: 'choice', values: ['debug', 'info', 'warn', 'error', 'silent'] },
     fallback: 'info',
-    doc: 'Minimum severity of log messages. Values never appear in the log.',
+    doc: 'Minimum severity of log messages. Values appear in the log only if a script passes them to `redis.log`.',
   },
   slowRequestMs: {
     type: { kind: 'integer', unit: 'ms', min: 0, max: 3_600_000 },
