@@ -771,9 +771,10 @@ export class Dispatcher {
    */
   #directInTransaction(queued: Queued, reply: ReplyWriter, done: () => void): void {
     const { command, args } = queued
+    const session = this.#session
     let complete = true
     try {
-      complete = runDirect(command, { args, session: this.#session, cache: this.#session.guardedCache, reply }, done)
+      complete = runDirect(command, { args, session, cache: session.guardedCache, reply, isOfTransaction: true }, done)
     } catch (error) {
       writeCacheError(reply, error, this.#context.logger)
     }

@@ -272,6 +272,8 @@ export interface Call {
   readonly mustNotWait?: boolean
   /** True if a script has called the command. */
   readonly isOfScript?: boolean
+  /** True if EXEC executes the command. */
+  readonly isOfTransaction?: boolean
   /**
    * Makes the command's reply asynchronous. The command must call `finish` on the returned object
    * when it has written the reply. Until then, the arguments in that object stay valid, and the

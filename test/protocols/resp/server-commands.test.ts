@@ -191,6 +191,15 @@ test('WAIT asks for all slots at first, then for those the client has written to
   assert.is(asked[2]?.length, SLOT_COUNT)
 })
 
+test('WAIT does not block in a transaction, and blocks again after it', async () => {
+  const cache = withCluster(localCache().cache, {
+    confirm: (_slots, _since, _wanted, timeoutMs, done) => done(timeoutMs),
+  })
+  const client = await (await start({ cache })).client()
+  await client.ask('MULTI\nWAIT 1 0\nWAIT 1 500\nEXEC', '+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:1\r\n')
+  await client.ask('WAIT 1 500', ':500\r\n')
+})
+
 test('WAIT counts from the first unconfirmed write, repeats that until the client writes again, and then starts over', async () => {
   const asked: number[] = []
   let replicas = 1

@@ -239,7 +239,7 @@ function wait(call: Call): void {
   session.unconfirmedSince = null
   const replicas = Math.min(Math.max(wanted, 0), MAX_REPLICAS)
   // As in Redis, WAIT does not block in a transaction. Other clients may wait for its memory.
-  const limitMs = session.lastCommand === 'exec' ? 1 : Math.min(timeoutMs || MAX_WAIT_MS, MAX_WAIT_MS)
+  const limitMs = call.isOfTransaction ? 1 : Math.min(timeoutMs || MAX_WAIT_MS, MAX_WAIT_MS)
   replyWhen<number>(
     call,
     (done) => cache.cluster.confirm(slots, since ?? cache.cluster.cachedNowMs, replicas, limitMs, done),
