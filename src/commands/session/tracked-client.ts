@@ -39,14 +39,17 @@ export interface TrackedSession {
   tracking: TrackedClient | null
 }
 
-/** A command in progress whose reply the client may store in its own cache. */
+/**
+ * A command in progress whose reply the client may store in its own cache. Each set is created with
+ * its first key, because most commands need only one of them.
+ */
 export interface TrackedRead {
   /** The keys that the command reads, as latin1 strings. */
-  readonly keys: Set<string>
+  keys: Set<string> | null
   /** The keys that the command writes. Their invalidations wait for its reply. */
-  readonly written: Set<string>
-  /** The keys to invalidate after the reply. `null` stands for all keys. */
-  changed: Set<string> | null
+  written: Set<string> | null
+  /** The keys to invalidate after the reply. */
+  changed: Set<string> | 'all' | null
   /** The value of `KeyTable.changes` when the command began. */
   readonly since: number
 }
@@ -115,9 +118,7 @@ export class TrackedClient {
    * the record, or `null` if the command's reads are not tracked.
    */
   begin(): TrackedRead | null {
-    this.#current = this.keepsReplies
-      ? { keys: new Set(), written: new Set(), changed: new Set(), since: this.#table.changes }
-      : null
+    this.#current = this.keepsReplies ? { keys: null, written: null, changed: null, since: this.#table.changes } : null
     if (this.#current !== null) this.#reads.add(this.#current)
     return this.#current
   }
@@ -125,6 +126,7 @@ export class TrackedClient {
   /** Records that the current command reads a key, given as a latin1 string. */
   remember(key: string): void {
     if (this.#current === null) return
+    this.#current.keys ??= new Set()
     this.#current.keys.add(key)
     if (!this.options.broadcast) this.#table.remember(key, this)
   }
@@ -141,17 +143,19 @@ export class TrackedClient {
   rememberLate(keys: readonly string[] | null): void {
     const read = this.#current
     if (read === null) return
-    if (keys === null) read.changed = null
+    if (keys === null) read.changed = 'all'
     for (const key of keys ?? []) {
       if (this.options.broadcast && !this.prefixes.values().some((prefix) => key.startsWith(prefix))) continue
-      if (this.#table.mayHaveChanged(key, read.since)) read.changed?.add(key)
+      if (this.#table.mayHaveChanged(key, read.since)) invalidateAfter(read, key)
       else this.remember(key)
     }
   }
 
   /** Records that the current command writes a key. */
   writes(key: string): void {
-    if (this.options.redirect === 0) this.#current?.written.add(key)
+    if (this.#current === null || this.options.redirect !== 0) return
+    this.#current.written ??= new Set()
+    this.#current.written.add(key)
   }
 
   /**
@@ -161,21 +165,21 @@ export class TrackedClient {
    */
   end(read: TrackedRead): void {
     this.#reads.delete(read)
-    if (read.changed === null) this.#send(null)
-    else if (read.changed.size > 0) this.#send([...read.changed])
+    if (read.changed !== null) this.#send(read.changed === 'all' ? null : [...read.changed])
   }
 
   /** Tells the client that the given keys have changed. `null` tells it to drop its whole cache. */
   invalidate(keys: readonly string[] | null): void {
-    for (const read of this.#reads) for (const key of keys ?? read.keys) if (read.keys.has(key)) read.changed?.add(key)
+    for (const read of this.#reads)
+      for (const key of keys ?? read.keys ?? []) if (read.keys?.has(key)) invalidateAfter(read, key)
     const due = keys?.filter((key) => !this.#holdForWrite(key)) ?? null
     if (due?.length !== 0) this.#send(due)
   }
 
   /** Defers the invalidation of a key to the reply of the oldest unanswered write of it, if any. */
   #holdForWrite(key: string): boolean {
-    const write = this.#reads.values().find(({ written }) => written.has(key))
-    write?.changed?.add(key)
+    const write = this.#reads.values().find(({ written }) => written?.has(key))
+    if (write !== undefined) invalidateAfter(write, key)
     return write !== undefined
   }
 
@@ -219,6 +223,11 @@ export class TrackedClient {
     this.isRedirectBroken = true
     if (this.session.protocol === 3) this.session.control.send((reply) => writeBroken(reply, this.options.redirect))
   }
+}
+
+function invalidateAfter(read: TrackedRead, key: string): void {
+  read.changed ??= new Set()
+  if (read.changed !== 'all') read.changed.add(key)
 }
 
 /**

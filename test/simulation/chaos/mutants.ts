@@ -381,7 +381,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'commands/session/tracked-client.ts',
-        find: 'if (read.changed.size > 0)',
+        find: 'if (read.changed !== null)',
         replace: 'if (false)',
       },
     ],
