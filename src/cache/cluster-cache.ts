@@ -95,18 +95,19 @@ export class ClusterCache {
     this.check = new OperationCheck(context)
     const reads = new ReplicaReads(context, clusterInfo, this.#counters)
     this.#replicaReads = reads
-    const batchRunner = (counters: Counters): BatchRunner =>
-      new BatchRunner(context, this.#largeWrites, this.#operations, this.check, reads, counters)
-    this.#batchRunner = batchRunner(this.#counters)
     this.#disk = new DiskWait(store)
     this.#executor = new Executor(this.#operations, ownership, this.#disk)
     this.#confirmMs = forwardTimeoutMs * CONFIRM_SHARE
     this.#router = new RequestRouter(context, this.#executor, this.#largeWrites, reads, this.#counters)
+    const batchRunner = (counters: Counters): BatchRunner =>
+      new BatchRunner(context, this.#router, this.#largeWrites, this.#operations, this.check, reads, counters)
+    this.#batchRunner = batchRunner(this.#counters)
     this.#atomicRequests = new AtomicRequests(context, this.#router, this.#executor, this.#runUnit)
-    const locks = new SlotLocks(context, () => this.#router.retryQueued())
+    const locks = new SlotLocks(context, this.#router)
     this.#crossSlot = new CrossSlotTransactions(context, locks, reads)
     this.#batches = new BatchSender(context, this.#router, reads, this.#counters)
-    new BatchServer(context, this.#executor, batchRunner(this.#peerCounters), this.#batches, reads, this.#counters)
+    const peerRunner = batchRunner(this.#peerCounters)
+    new BatchServer(context, this.#router, this.#executor, peerRunner, this.#batches, reads, this.#counters)
     this.orderedScan = new OrderedScan(context, fanOut)
     this.cursorScan = new CursorScan(context, fanOut)
     this.commands = new ClusterCommands(context, fanOut)
@@ -397,7 +398,7 @@ export class ClusterCache {
 
   /** Whether this member is the primary of the slot, and may execute its requests now. */
   #isWhollyHere(slot: number): boolean {
-    return this.#ownership.isPrimary(slot) && this.#ownership.admission(slot) === 'execute'
+    return this.#ownership.isPrimary(slot) && this.#router.admission(slot) === 'execute'
   }
 
   /** Whether this member's replica of the slot may answer the read in place of the primary. */

@@ -16,6 +16,7 @@ import { MAKE_ROOM_BYTES } from '../../store/index.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import { IS_OPERATION, type OnOutcome, Op, type Operation, type OperationBatch } from '../operation.ts'
+import type { RequestRouter } from '../remote/request-router.ts'
 import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
 import { SMALL_RESULT_BYTES } from '../response-room.ts'
 import { DiskWait } from './disk-wait.ts'
@@ -47,6 +48,7 @@ const LONG_BYTES = 4096
 
 export class BatchRunner {
   readonly #context: Context
+  readonly #router: RequestRouter
   readonly #largeWrites: LargeWrites
   readonly #disk: DiskWait
   readonly #operations: OperationRunner
@@ -60,6 +62,7 @@ export class BatchRunner {
 
   constructor(
     context: Context,
+    router: RequestRouter,
     largeWrites: LargeWrites,
     operations: OperationRunner,
     check: OperationCheck,
@@ -67,6 +70,7 @@ export class BatchRunner {
     counters: Counters,
   ) {
     this.#context = context
+    this.#router = router
     this.#largeWrites = largeWrites
     this.#disk = new DiskWait(context.store)
     this.#operations = operations
@@ -102,6 +106,7 @@ export class BatchRunner {
     while (i < count) {
       const isPrimary = ownership.isPrimary(slot[i] as number)
       if (!isPrimary && i > 0 && !this.#mayReadCopy(batch, i, slot[i] as number)) break
+      if (this.#router.hasQueue(slot[i] as number)) break
       let bytes = 0
       if ((valueStart[i] as number) >= 0) {
         if (!mayWrite || !this.#set(batch, i, nowMs)) break
@@ -144,7 +149,7 @@ export class BatchRunner {
     for (let i = 0; i < count; i++) {
       const isLarge = (valueEnd[i] as number) - (keyStart[i] as number) >= MAKE_ROOM_BYTES
       if (isLarge || !ownership.isPrimary(slot[i] as number) || store.mayHaveLeases(slot[i] as number)) return false
-      if (!ownership.copiesHaveRoom(slot[i] as number)) return false
+      if (!ownership.copiesHaveRoom(slot[i] as number) || this.#router.hasQueue(slot[i] as number)) return false
     }
     return store.unit.run('undecided', () => {
       for (let i = 0; i < count; i++) {

@@ -46,6 +46,7 @@ import {
   UNLOCK,
 } from '../remote/lock-calls.ts'
 import { gather, MemberCalls } from '../remote/member-calls.ts'
+import type { RequestRouter } from '../remote/request-router.ts'
 
 export type LockResponse = ValueOf<typeof LOCK.response>
 
@@ -77,18 +78,17 @@ export class SlotLocks {
   readonly #found = new Entry()
   /** The granted locks, by the ID of their transaction. */
   readonly #locks = new Map<string, Lock>()
-  readonly #onUnlocked: () => void
+  readonly #router: RequestRouter
   /** The requests that wait, sorted by deadline. */
   readonly #waiting: LockRequest[] = []
   #isGranting = false
   #mayGrantMore = false
   readonly #retryLater: () => void
 
-  /** `onUnlocked` is called after each release, so that waiting requests can be retried. */
-  constructor(context: Context, onUnlocked: () => void) {
+  constructor(context: Context, router: RequestRouter) {
     this.#context = context
     this.#disk = new DiskWait(context.store)
-    this.#onUnlocked = onUnlocked
+    this.#router = router
     this.#commands.collection.mayGrow = (more, bytes) => context.store.mayGrow(more, bytes, context.hybrid.physicalMs())
     this.#retryLater = coalesced(context.clock, LOCK_RETRY_MS, () => this.#grant())
     const calls = new MemberCalls(context.calls)
@@ -300,7 +300,7 @@ export class SlotLocks {
     lock.timer.cancel()
     this.#locks.delete(id)
     this.#context.ownership.unlockSlots(lock.slots)
-    this.#onUnlocked()
+    this.#router.retryQueued()
     this.#grant()
   }
 
@@ -341,7 +341,7 @@ export class SlotLocks {
 
   #admission(slots: ReadonlySet<number>, wantedEarlier: ReadonlySet<number>): 'execute' | 'forward' | 'wait' {
     if (!slots.isDisjointFrom(wantedEarlier)) return 'wait'
-    const admissions = [...slots].map((slot) => this.#context.ownership.admission(slot))
+    const admissions = [...slots].map((slot) => this.#router.admission(slot))
     if (admissions.includes('forward')) return 'forward'
     return admissions.includes('wait') ? 'wait' : 'execute'
   }

@@ -27,6 +27,7 @@ import { NoRoomError } from '../response-room.ts'
 import { MemberBatchResponses, readCommandBatch, writeResponse } from './batch-messages.ts'
 import type { BatchSender } from './batch-sender.ts'
 import { KNOWN_TERM, ResponseStatus, readOperation, writeError, writeOutcome } from './operation-messages.ts'
+import type { RequestRouter } from './request-router.ts'
 
 const KEPT_BYTES = 1024 * 1024
 
@@ -70,6 +71,7 @@ class LateResponse {
 
 export class BatchServer {
   readonly #context: Context
+  readonly #router: RequestRouter
   readonly #executor: Executor
   readonly #sender: BatchSender
   readonly #operation = new Operation()
@@ -109,6 +111,7 @@ export class BatchServer {
    */
   constructor(
     context: Context,
+    router: RequestRouter,
     executor: Executor,
     batchRunner: BatchRunner,
     sender: BatchSender,
@@ -120,6 +123,7 @@ export class BatchServer {
     this.#batchRunner = batchRunner
     this.#sender = sender
     this.#context = context
+    this.#router = router
     this.#executor = executor
     this.#disk = new DiskWait(context.store)
     context.calls.handle(CallKind.BATCH, (_from, body, respond) => {
@@ -204,7 +208,7 @@ export class BatchServer {
     }
     this.#slot = slot
     if (this.#isFull) operation.maxResultBytes = 0
-    const admission = ownership.admission(slot)
+    const admission = this.#router.admission(slot)
     if (this.#disk.delays(operation)) this.#heldSlots.add(slot)
     if (admission !== 'execute' && operation.maxStaleMs > 0) {
       this.#readCopy(slot)

@@ -8,6 +8,9 @@
  * queue is limited in number and bytes. If the primary reports that a result is too large for the
  * memory that was reserved for it, the request waits for more, and then gets a new deadline.
  *
+ * A slot can become available before its queue is retried, for example when a fence ends. New
+ * requests then join the queue (`admission`). Otherwise an old write could overwrite a newer one.
+ *
  * Requests of other members for a slot that is being transferred to this member wait here. The old
  * primary may redirect requests before this member has learned that it is the new primary.
  */
@@ -26,6 +29,7 @@ import type { Executor } from '../execute/executor.ts'
 import type { LargeWrites } from '../execute/large-writes.ts'
 import { errorOfForwarded, type Operation, type Outcome } from '../operation.ts'
 import { CONFIRM_SHARE, HALF_CLOSE_MS, MAX_QUEUED, MAX_QUEUED_BYTES, QUEUE_RETRY_MS } from '../options.ts'
+import type { Admission } from '../ownership.ts'
 import type { ReplicaReads } from '../replica-reads.ts'
 import { clientGone, NoRoomError, UNKNOWN_BYTES, whenRoom } from '../response-room.ts'
 import {
@@ -124,6 +128,19 @@ export class RequestRouter {
         })
       })
     }
+  }
+
+  /** Whether requests are queued for the slot. No other request for it may be executed here. */
+  hasQueue(slot: number): boolean {
+    return this.#queued.size > 0 && this.#queued.has(slot)
+  }
+
+  /** Like `SlotOwnership.admission`, but a request also waits for those that are queued. */
+  admission(slot: number): Admission {
+    const admission = this.#context.ownership.admission(slot)
+    if (admission !== 'execute' || !this.hasQueue(slot)) return admission
+    this.#wakeSoon()
+    return 'wait'
   }
 
   /**
@@ -233,12 +250,11 @@ export class RequestRouter {
       request.fail(clientGone())
       return
     }
-    const { ownership } = this.#context
-    const admission = ownership.admission(request.slot)
-    const route = remote === null ? null : ownership.route(request.slot)
+    const admission = this.admission(request.slot)
+    const route = remote === null ? null : this.#context.ownership.route(request.slot)
     if (admission === 'execute') {
       this.#execute(pending)
-    } else if (remote !== null && route !== null) {
+    } else if (remote !== null && route !== null && route !== 'here') {
       this.#send(pending, remote, route)
     } else if (admission === 'forward') {
       this.#counters.refusedTotal++
