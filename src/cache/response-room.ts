@@ -35,6 +35,8 @@ export interface ResponseRoom {
   readonly account: object
   /** Whether the request is waiting for memory in `wait`. */
   readonly isWaiting: boolean
+  /** If set, a lower limit for a response with several results. The first result may exceed it. */
+  capBytes: number | null
   /**
    * Reserves `bytes` more for the response if that is possible without waiting. Else returns false.
    */

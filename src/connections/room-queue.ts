@@ -308,6 +308,7 @@ export class RoomQueue {
 export class Room implements ResponseRoom {
   readonly account: Account
   bytes = 0
+  capBytes: number | null = null
   /**
    * True while the request holds a memory reservation. While it does, its client is not evicted
    * because of the size of the response.
@@ -363,7 +364,7 @@ export class Room implements ResponseRoom {
    */
   refusalOf(bytes: number): CacheError | null {
     if (this.#isClosed) return clientGone()
-    return this.#isOverLimit(bytes) ? overLimit(this.#memory.maxResponseBytes) : null
+    return this.#isOverLimit(bytes) ? overLimit(this.#limitBytes) : null
   }
 
   take(bytes: number): boolean {
@@ -402,8 +403,12 @@ export class Room implements ResponseRoom {
     }
   }
 
+  get #limitBytes(): number {
+    return this.capBytes !== null && this.bytes > 0 ? this.capBytes : this.#memory.maxResponseBytes
+  }
+
   #isOverLimit(bytes: number): boolean {
-    return this.bytes + bytes > this.#memory.maxResponseBytes
+    return this.bytes + bytes > this.#limitBytes
   }
 
   #resize(bytes: number): void {

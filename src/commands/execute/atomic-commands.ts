@@ -13,6 +13,7 @@ import type { Cache, Execute } from '../../cache/cache.ts'
 import { AckMode, Condition, copyOutcome, Op, Operation, type Outcome, operationRow } from '../../cache/operation.ts'
 import { MAX_LOCKED_KEYS } from '../../cache/options.ts'
 import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
+import { MAX_RESULT_BYTES } from '../../collections/index.ts'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { CacheError, type Done, failureOf } from '../../model/errors.ts'
@@ -122,9 +123,16 @@ export class AtomicCommands {
    */
   runAlone(call: AtomicCall, done: AtomicDone): void {
     const { session, protocol } = call
-    const { cache, clock, barrier } = session
+    const { cache, clock, barrier, unreportedError } = session
+    const { room } = session.control
     const one = call.commands.at(0) as UnitCommand
     const { action, writes } = one.command
+    if (unreportedError !== null && action.kind === 'atomic' && action.group !== undefined) {
+      session.unreportedError = null
+      const message = `the last XREADGROUP may have delivered more than it returned: ${unreportedError.message}`
+      done(new CacheError('OUTCOME_UNKNOWN', message), null)
+      return
+    }
     if (action.kind !== 'atomic' || action.steps === undefined || cache.cluster.alone || slotOfCommand(one) !== null) {
       this.run(call, done)
       return
@@ -133,6 +141,7 @@ export class AtomicCommands {
     const steps = action.steps(one.args, reply.writer)
     const outcomes = new Map<Operation, Outcome>()
     const advance = (failure: CacheError | null): void => {
+      if (room !== null) room.capBytes = null
       let operations: readonly Operation[] | null = null
       try {
         const step = steps.next((operation) => {
@@ -141,6 +150,7 @@ export class AtomicCommands {
           return outcome
         })
         if (!step.done) operations = step.value
+        else session.unreportedError ??= step.value
       } catch (error) {
         if (error instanceof CacheError && error.code === 'TRY_AGAIN') {
           done(error, null)
@@ -159,6 +169,8 @@ export class AtomicCommands {
       }
       const save = (i: number, outcome: Outcome): void =>
         void outcomes.set(operations[i] as Operation, copyOutcome(outcome))
+      // The result of a write cannot be dropped, so the limit must apply before it is executed.
+      if (writes && room !== null) room.capBytes = MAX_RESULT_BYTES
       executeInParallel(cache, clock, operations, barrier.around(save), barrier.around(advance))
     }
     advance(null)

@@ -11,6 +11,7 @@ import type { Cache, Execute } from '../../cache/cache.ts'
 import type { AckMode, Requester } from '../../cache/operation.ts'
 import type { ResponseRoom } from '../../cache/response-room.ts'
 import type { Clock } from '../../lib/clock.ts'
+import type { CacheError } from '../../model/errors.ts'
 import { Timing } from '../../model/timing.ts'
 import { FaultBarrier } from '../../requests/fault-barrier.ts'
 import type { LeaseReads } from '../../requests/lease-reads.ts'
@@ -320,6 +321,11 @@ export class Session implements Requester, ErrorCounter {
   database = 0
   /** The name of the last command, such as `client|kill`. Empty before the first command. */
   lastCommand = ''
+  /**
+   * Set if XREADGROUP has returned the entries of some streams, while those of another may be lost.
+   * A reply cannot have both entries and an error, so the next XREADGROUP gets the error.
+   */
+  unreportedError: CacheError | null = null
   /** The command whose reply is being written, for error statistics. `null` if it is unknown. */
   answering: { readonly name: string } | null = null
   /**

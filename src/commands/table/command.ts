@@ -10,7 +10,7 @@ import type { Category } from '../../access/index.ts'
 import type { Cache, Execute, Limits } from '../../cache/cache.ts'
 import type { Operation, Outcome } from '../../cache/operation.ts'
 import type { Entry } from '../../model/entry.ts'
-import type { Done } from '../../model/errors.ts'
+import type { CacheError, Done } from '../../model/errors.ts'
 import type { Arguments } from '../arguments.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
 import type { RespServerState, ScriptCall, Session } from '../session/session.ts'
@@ -189,8 +189,10 @@ export interface ManyOperations {
  * A command as a sequence of steps. Each step yields operations that do not depend on each other,
  * and gets a function that returns their outcomes or throws their errors. It calls that function at
  * most once for each operation. An operation may have been executed even without such a call.
+ *
+ * The result is the error of an operation that may have written, if the reply does not report it.
  */
-export type Steps = Generator<readonly Operation[], void, Execute>
+export type Steps = Generator<readonly Operation[], CacheError | null, Execute>
 
 /** A command whose operations depend on the results of earlier ones. */
 export interface AtomicCommand {

@@ -58,6 +58,7 @@ function emptyRoom(): ResponseRoom & { readonly asked: number[]; grant(): void }
       waiting.push(done)
     },
     grant: () => waiting.shift()?.(null),
+    capBytes: null,
     collected: () => {},
     release: () => {},
   }

@@ -135,6 +135,7 @@ function* readSteps(args: Arguments, reply: ReplyWriter): Steps {
     found.push([keysAt + i, Buffer.from(entries.rest())])
   }
   writeFound(reply, args, found)
+  return null
 }
 
 const read: AtomicCommand = {
@@ -205,14 +206,15 @@ function* readGroupSteps(args: Arguments, reply: ReplyWriter): Steps {
       leftBytes -= entries.remainingBytes
       found.push([keysAt + i, Buffer.from(entries.rest())])
     } catch (error) {
-      if (!(error instanceof CacheError) || error.row.touched !== 'no') throw error
+      if (!(error instanceof CacheError)) throw error
       failure ??= error
     }
   }
-  // A stream that could not be read is unchanged. If entries of other streams are marked as
-  // delivered, reply with those instead of the error. Otherwise the consumer would never see them.
+  // If entries of other streams are marked as delivered, reply with those instead of the error.
+  // Otherwise the consumer would never see them.
   if (failure !== null && leftBytes === MAX_RESULT_BYTES) throw failure
   writeFound(reply, args, found)
+  return failure?.row.touched === 'no' ? null : failure
 }
 
 const readGroup: AtomicCommand = {
