@@ -30,7 +30,7 @@ export const CONFIRM_SHARE = 0.8
  * wait. Higher: more memory at both members. Lower: fewer large writes per second over links with
  * high latency.
  */
-export const SEND_WINDOW_BYTES = 2 * 1024 * 1024
+export const SEND_WINDOW_BYTES = 3 * 1024 * 1024
 /**
  * Limit for the total size of the large transaction and script results that are in flight to one
  * member. The last result may exceed the limit. Higher: more memory at both members. Lower: more

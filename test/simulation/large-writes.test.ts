@@ -62,7 +62,7 @@ test('forwarded large writes leave a few at a time, and all are answered if thei
     replica.clock.run(() => {
       for (let i = 0; i < WRITES; i++) set(replica, large, LARGE, () => answered++)
     })
-    assert.is(forwarded() - before, Math.ceil(SEND_WINDOW_BYTES / LARGE.length))
+    assert.is(forwarded() - before, Math.floor(SEND_WINDOW_BYTES / LARGE.length))
     if (crashes) run.kill(primary.name)
     run.runUntil(() => answered === WRITES, 6000, 'all writes')
     run.close()

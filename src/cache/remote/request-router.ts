@@ -16,6 +16,7 @@
  */
 
 import { CallKind } from '../../generated/peer.ts'
+import { Budget } from '../../lib/budget.ts'
 import { buffers, MIN_POOLED_BYTES } from '../../lib/buffer-pool.ts'
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
@@ -23,12 +24,20 @@ import { CacheError, type Done } from '../../model/errors.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { Timing } from '../../model/timing.ts'
 import type { Term } from '../../placement/index.ts'
+import { MAKE_ROOM_BYTES } from '../../store/index.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import type { Executor } from '../execute/executor.ts'
 import type { LargeWrites } from '../execute/large-writes.ts'
 import { errorOfForwarded, type Operation, type Outcome } from '../operation.ts'
-import { CONFIRM_SHARE, HALF_CLOSE_MS, MAX_QUEUED, MAX_QUEUED_BYTES, QUEUE_RETRY_MS } from '../options.ts'
+import {
+  CONFIRM_SHARE,
+  HALF_CLOSE_MS,
+  MAX_QUEUED,
+  MAX_QUEUED_BYTES,
+  QUEUE_RETRY_MS,
+  SEND_WINDOW_BYTES,
+} from '../options.ts'
 import type { Admission } from '../ownership.ts'
 import type { ReplicaReads } from '../replica-reads.ts'
 import { clientGone, NoRoomError, UNKNOWN_BYTES, whenRoom } from '../response-room.ts'
@@ -44,7 +53,6 @@ import {
 } from './operation-messages.ts'
 import { errorAfterFailure, operationRequest, peerRequest, type RemoteRequest, type Request } from './remote-request.ts'
 import { ResponseWindow } from './response-window.ts'
-import { SendWindows } from './send-window.ts'
 
 interface Pending {
   readonly request: Request
@@ -61,6 +69,13 @@ interface Pending {
   hasRoom: boolean
   /** True if the request was sent before and that call failed. Used to count retries. */
   sent: boolean
+}
+
+/** The part of a member's send window that a large request has been granted. */
+interface Permit {
+  readonly name: string
+  isUsed: boolean
+  release(): void
 }
 
 /** The requests that wait for the primary of one slot. */
@@ -81,7 +96,8 @@ export class RequestRouter {
   readonly #largeWrites: LargeWrites
   readonly #queued = new Map<number, Waiting>()
   readonly #replicaReads: ReplicaReads
-  readonly #windows: SendWindows
+  /** The limit for the large requests in flight, by the name of the other member. */
+  readonly #sendWindows = new Map<string, Budget>()
   /** The flow control for large results, by the name of the other member. */
   readonly #responseWindows = new Map<string, ResponseWindow>()
   readonly #counters: Counters
@@ -107,7 +123,6 @@ export class RequestRouter {
     this.#executor = executor
     this.#largeWrites = largeWrites
     this.#counters = counters
-    this.#windows = new SendWindows(context.clock)
     this.#wakeSoon = coalesced(context.clock, 'soon', () => this.retryQueued())
     this.#wakeLater = coalesced(context.clock, QUEUE_RETRY_MS, () => this.retryQueued())
     for (const kind of [CallKind.OPERATION, CallKind.TRANSACTION]) {
@@ -174,12 +189,7 @@ export class RequestRouter {
   }
 
   responseWindow(name: string): ResponseWindow {
-    let window = this.#responseWindows.get(name)
-    if (window === undefined) {
-      window = new ResponseWindow()
-      this.#responseWindows.set(name, window)
-    }
-    return window
+    return this.#responseWindows.getOrInsertComputed(name, () => new ResponseWindow())
   }
 
   /**
@@ -241,7 +251,7 @@ export class RequestRouter {
       this.#enqueue(pending)
   }
 
-  #attempt(pending: Pending): void {
+  #attempt(pending: Pending, permit: Permit | null = null): void {
     const { request, remote } = pending
     if (
       remote?.requester?.gone &&
@@ -255,7 +265,7 @@ export class RequestRouter {
     if (admission === 'execute') {
       this.#execute(pending)
     } else if (remote !== null && route !== null && route !== 'here') {
-      this.#send(pending, remote, route)
+      this.#send(pending, remote, route, permit)
     } else if (admission === 'forward') {
       this.#counters.refusedTotal++
       request.fail(new CacheError('TRY_AGAIN', 'another member is primary of the slot'))
@@ -291,7 +301,25 @@ export class RequestRouter {
     request.execute((deadlineMs - nowMs) * CONFIRM_SHARE)
   }
 
-  #send(pending: Pending, request: RemoteRequest, name: string): void {
+  /**
+   * Routes a large request again when it fits into the send window. A request that is sent exists
+   * several times: in the queue of its stream, in gRPC, and at the primary. A long queue would also
+   * delay the stream's keepalive pings, so that the connection would be closed.
+   */
+  #waitForPermit(pending: Pending, name: string): void {
+    const window = this.#sendWindows.getOrInsertComputed(name, () => new Budget(SEND_WINDOW_BYTES))
+    // The release is deferred to avoid recursion, because the next request may fail at once.
+    const permit = { name, isUsed: false, release: () => this.#context.clock.soon(() => window.release(reservation)) }
+    const granted = (): void => {
+      this.#attempt(pending, permit)
+      if (!permit.isUsed) permit.release()
+    }
+    const reservation = { bytes: pending.request.bytes, granted }
+    pending.request.timing?.enter('queue')
+    window.reserve(reservation)
+  }
+
+  #send(pending: Pending, request: RemoteRequest, name: string, permit: Permit | null): void {
     const leftMs = pending.deadlineMs - this.#context.clock.now()
     if (leftMs <= 0) {
       this.#timedOut(request)
@@ -301,10 +329,11 @@ export class RequestRouter {
       this.#enqueue(pending)
       return
     }
-    if (!this.#windows.enter(name, request.bytes, () => this.#attempt(pending))) {
-      request.timing?.enter('queue')
+    if (request.bytes >= MAKE_ROOM_BYTES && permit?.name !== name) {
+      this.#waitForPermit(pending, name)
       return
     }
+    if (permit !== null) permit.isUsed = true
     request.timing?.forward(name)
     let left = true
     const sentMs = this.#context.hybrid.sentMs()
@@ -321,7 +350,7 @@ export class RequestRouter {
       // Subtract the request from the bytes in flight (the send window) only after its response was
       // handled. If the response is malformed, the code above throws, and this callback is called
       // again with the failure `lost`. Subtracting earlier would then subtract twice.
-      this.#windows.leave(name, request.bytes)
+      permit?.release()
     })
     writer.recycle()
     if (!left) return

@@ -413,4 +413,17 @@ test('a large request of another member waits in a buffer of the pool, and retur
   assert.ok(buffers.take(body.length) === pooled, 'not returned')
 })
 
+test('large requests that wait for the send window follow a new route, and leave the window free', () => {
+  const { a, b, c, clock, network } = trio()
+  const send = () => ['k', 'l', 'm', 'n'].map((key) => a.set(key, 'v'.repeat(MIB)))
+  send()
+  a.otherwise = 'c'
+  c.otherwise = 'here'
+  clock.advance(100)
+  assert.equal([b.written.length, c.written.length], [2, 2])
+  a.otherwise = 'b'
+  send()
+  assert.is(network.log.length, 6)
+})
+
 test.run()
