@@ -19,8 +19,7 @@ export function NewKey({ database, onCreated }: NewKeyProps): JSX.Element {
     )
     try {
       const query = ttl.trim() === '' ? '' : `&ttl=${encodeURIComponent(ttl.trim())}`
-      // Without Cache-Control, Chromium adds `max-age=0`, which the server takes for the TTL.
-      const headers = { 'content-type': type, 'if-none-match': '*', 'cache-control': 'no-cache' }
+      const headers = { 'content-type': type, 'if-none-match': '*' }
       await request(keyPath('/v1', database, key) + query, { method: 'PUT', body, headers })
       dialog.current?.close()
       onCreated(key)

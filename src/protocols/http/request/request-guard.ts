@@ -50,9 +50,7 @@ export class RequestGuard {
 
   /** Returns the host name of an accepted request from a browser, if DNS rebinding could use it. */
   browserHostOf(request: HttpRequest): string | null {
-    if (this.#name === null) return null
-    const isBrowser = request.header('origin') !== undefined || request.header('user-agent')?.startsWith('Mozilla/')
-    return isBrowser ? this.#name : null
+    return this.#name !== null && isFromBrowser(request) ? this.#name : null
   }
 
   /** Returns the reason to reject a request, or `null`. */
@@ -85,6 +83,10 @@ export class RequestGuard {
     if (version === '1.0') return 'HTTP/1.0 has no Transfer-Encoding'
     return encoding.toLowerCase() === 'chunked' ? null : 'the only supported Transfer-Encoding is chunked'
   }
+}
+
+export function isFromBrowser(request: HttpRequest): boolean {
+  return request.header('origin') !== undefined || request.header('user-agent')?.startsWith('Mozilla/') === true
 }
 
 /** Returns the error for a write by a web page of another origin, or `null`. */

@@ -153,6 +153,12 @@ test('ttl, or else max-age, sets the TTL', async ({ port, cache }) => {
   assert.is(cache.held.size, 0)
 })
 
+test('the max-age=0 that a browser adds to a conditional write is not a TTL', async ({ port, cache }) => {
+  const headers = { 'user-agent': 'Mozilla/5.0', 'if-none-match': '*', 'cache-control': 'max-age=0' }
+  assert.is((await call(port, '/v1/k', { method: 'PUT', body: 'v', headers })).status, 200)
+  assert.is(cache.held.get('k')?.ttlMs, null)
+})
+
 test('JSON is stored as JSON, and is updated under a condition', async ({ port, cache }) => {
   const json = { 'content-type': 'Application/JSON; charset=utf-8' }
   const put = (body: string, headers = {}): Promise<HttpResponse> =>
