@@ -10,7 +10,14 @@ import { routedAddress } from './route.ts'
 import { configWarnings } from './warnings.ts'
 
 export { ConfigError } from './config-error.ts'
-export { type DiscoveryKind, databaseBits, hasLogins, type LogLevel, type Options } from './option-table.ts'
+export {
+  type DiscoveryKind,
+  databaseBits,
+  hasPasswords,
+  type LogLevel,
+  needsLogin,
+  type Options,
+} from './option-table.ts'
 export { helpText, portAdvice, shortHelpText } from './options.ts'
 export type { OtlpProtocol } from './otlp.ts'
 export { parseSize, type Seed } from './value-type.ts'

@@ -672,8 +672,13 @@ export function databaseBits(databases: string): number {
 }
 
 /** Whether a password or users are configured. */
-export function hasLogins({ aclFile, passwordFile, password }: Options): boolean {
+export function hasPasswords({ aclFile, passwordFile, password }: Options): boolean {
   return aclFile !== null || passwordFile !== null || password !== null
+}
+
+/** Whether clients must identify themselves, with a password or a certificate. */
+export function needsLogin(options: Options): boolean {
+  return hasPasswords(options) || options.tlsClients === 'require'
 }
 
 function describeProfile(profile: Profile): string {

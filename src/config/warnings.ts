@@ -4,7 +4,15 @@
  */
 import { isLoopback, parseAddress } from '../lib/address.ts'
 import type { Machine } from './machine.ts'
-import { ENVIRONMENT_PREFIX, envOf, flagOf, hasLogins, OPTION_NAMES, type Options } from './option-table.ts'
+import {
+  ENVIRONMENT_PREFIX,
+  envOf,
+  flagOf,
+  hasPasswords,
+  needsLogin,
+  OPTION_NAMES,
+  type Options,
+} from './option-table.ts'
 import { clientsLimit, type Environment, URL_OF_SERVICE } from './options.ts'
 import { REDIS_SETTINGS_PAGE } from './redis-settings.ts'
 
@@ -64,7 +72,7 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
     )
   }
   const lacksKeys = options.memberKeys === null && options.memberKeysFile === null
-  if (!isLoopback(options.host) && (options.memberVerify === 'off' || (lacksKeys && !hasLogins(options)))) {
+  if (!isLoopback(options.host) && (options.memberVerify === 'off' || (lacksKeys && !needsLogin(options)))) {
     advice.push(
       `ports ${options.gossipPort} and ${options.peerPort} accept every member: anybody who reaches them can read and change all keys. Start all members with the same ${envOf('memberKeys')}, which "openssl rand -base64 32" creates, and with memberVerify=on`,
     )
@@ -93,7 +101,10 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
 }
 
 function isOpen(options: Options): boolean {
-  return options.protectedMode === 'off' && !hasLogins(options)
+  if (options.protectedMode !== 'off' || hasPasswords(options)) return false
+  // A port that accepts connections without TLS does not ask for their certificates.
+  const { httpTls, respTls, clusterTls, textTls, grpcTls } = options
+  return !needsLogin(options) || [httpTls, respTls, clusterTls, textTls, grpcTls].some((tls) => tls !== 'require')
 }
 
 /**
@@ -105,7 +116,8 @@ function variablesOfRedis(options: Options, env: Environment): string[] {
     const [, kind] = /^(?:REDIS|VALKEY)_(PASSWORD|PASSWORD_FILE|ARGS|EXTRA_FLAGS)$/.exec(name) ?? []
     if (kind === undefined || env[name] === '') return []
     if (!kind.startsWith('PASSWORD')) return `${name} is ignored: ${REDIS_SETTINGS_PAGE} has the options of Jackdaw`
-    return hasLogins(options) ? [] : `${name} is ignored, so clients need no password: set ${ENVIRONMENT_PREFIX}${kind}`
+    if (hasPasswords(options)) return []
+    return `${name} is ignored, so clients need no password: set ${ENVIRONMENT_PREFIX}${kind}`
   })
 }
 

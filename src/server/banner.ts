@@ -2,7 +2,7 @@
  * Builds the banner that a member prints when it is started in a terminal. The banner shows the
  * member's URLs and example requests.
  */
-import { hasLogins, type Options } from '../config/index.ts'
+import { hasPasswords, type Options } from '../config/index.ts'
 import { formatAddress } from '../lib/address.ts'
 import type { ProtocolPorts } from '../model/client-ports.ts'
 
@@ -25,7 +25,7 @@ export function startLines(
   const host = hostOf(options)
   const http = httpOrigin(options, ports)
   const admin = `http://${formatAddress(host, ports.admin)}`
-  const hasUsers = hasLogins(options)
+  const hasUsers = hasPasswords(options)
   const curl = hasUsers ? 'curl -u default' : 'curl'
   const redis = `redis-cli -h ${host} -p ${ports.resp}${options.respTls === 'require' ? ' --tls' : ''}${hasUsers ? ' --askpass' : ''}`
   const withHttp = (...lines: string[]): string[] => (ports.http === 0 ? [] : lines)

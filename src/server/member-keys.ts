@@ -8,7 +8,7 @@
  */
 import { stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { hasLogins, type Options } from '../config/index.ts'
+import { needsLogin, type Options } from '../config/index.ts'
 import { isLoopback } from '../lib/address.ts'
 import { parseCertificate } from '../lib/certificate.ts'
 import type { Clock } from '../lib/clock.ts'
@@ -49,9 +49,8 @@ export interface MemberKeysOptions {
  * reached from other machines in that case.
  */
 export function hostForMembers(options: Options, hasKeys: boolean): string {
-  const { advertiseHost, discovery, host, memberVerify, tlsClients } = options
-  const needsLogin = hasLogins(options) || tlsClients === 'require'
-  if (hasKeys || memberVerify === 'off' || !needsLogin || isLoopback(host)) return host
+  const { advertiseHost, discovery, host, memberVerify } = options
+  if (hasKeys || memberVerify === 'off' || !needsLogin(options) || isLoopback(host)) return host
   if (isLoopback(advertiseHost)) return advertiseHost
   if (discovery === 'none') return '127.0.0.1'
   throw new Error(

@@ -68,6 +68,13 @@ test('ports for members that other machines reach without a member key are a war
   assert.match(advice({}, ['--host=*'])[0] as string, /^ports 7946 and 7947 accept every member.*JACKDAW_MEMBER_KEYS/)
 })
 
+test('required client certificates count as a login, except at a port without TLS', () => {
+  const files = ['--tls-ca-file=a', '--tls-cert-file=b', '--tls-key-file=c']
+  const flags = ['--host=*', '--protected-mode=off', '--tls-clients=require', ...files]
+  assert.equal(advice({}, flags), [])
+  assert.match(advice({}, [...flags, '--http-tls=allow']).join(), /^no password is set/)
+})
+
 test('an unknown variable is a warning, except those of Kubernetes and of the command line', () => {
   const env = {
     JACKDAW_MAX_MEMORY_BYTE: '5',
