@@ -52,7 +52,7 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
     .version(packageJson.version)
     .enablePositionalOptions()
     .exitOverride()
-    .configureOutput({ outputError: (text, write) => write(text.replace(/^error: /, 'ERROR: ')) })
+    .configureOutput({ outputError: (text, write) => write(withoutSecrets(text).replace(/^error: /, 'ERROR: ')) })
     .addHelpText('after', AFTERWORD)
   const shell: Shell = { program, terminal, exitCode: EXIT.ok }
   addServerCommands(shell)
@@ -97,7 +97,16 @@ function refuseHostOption(program: Command, argv: readonly string[]): void {
   const at = argv.findIndex((word) => word === '-h' || word === '--')
   const next = argv[at] === '-h' ? argv[at + 1] : undefined
   if (next === undefined || next.startsWith('-') || program.commands.some((command) => command.name() === next)) return
-  throw new UsageError(`-h prints the help. Give the server after the command: jackdaw get -a ${next}:6379 KEY`)
+  const host = withoutSecrets(next)
+  throw new UsageError(`-h prints the help. Give the server after the command: jackdaw get -a ${host}:6379 KEY`)
+}
+
+/**
+ * Removes what may be a password from an error that quotes arguments: the value of an unknown
+ * option, and the credentials of a URL.
+ */
+function withoutSecrets(message: string): string {
+  return message.replace(/(unknown option '(?:--[^=']*|-.)).*'/s, "$1'").replace(/:\/\/\S*@/g, '://***@')
 }
 
 function complain(terminal: Terminal, error: Error, json: boolean): void {

@@ -172,11 +172,21 @@ test('flush needs --yes without a terminal, and says what it has deleted', () =>
     assert.is(entries.size, 0)
   }))
 
-test('the error for an unknown option before the command does not quote its value', async () => {
-  const { code, stderr } = await jackdaw(['-u', 'redis://web:secret@localhost', 'get', 'k'])
-  assert.is(code, 2)
-  assert.match(stderr, "unknown option '-u'")
-  assert.not.match(stderr, 'secret')
+test('errors quote neither the value of an unknown option nor the password of a URL', async () => {
+  const url = 'redis://web:secret@localhost'
+  for (const [line, error] of [
+    [`-u ${url} get k`, "unknown option '-u'"],
+    [`--url=${url} get k`, "unknown option '--url'"],
+    ["get k --pass=it's-secret", "unknown option '--pass'"],
+    ['get k -Zsecret', "unknown option '-Z'"],
+    [`${url} get k`, "unknown command 'redis://***@localhost'"],
+    [`-h ${url} get k`, '-h prints the help'],
+  ] as const) {
+    const { code, stderr } = await jackdaw(line.split(' '))
+    assert.is(code, 2)
+    assert.match(stderr, error)
+    assert.not.match(stderr, 'secret')
+  }
 })
 
 test('options and a URL may come before the command', () =>
