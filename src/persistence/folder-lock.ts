@@ -198,11 +198,15 @@ async function ownScope(): Promise<string> {
   }
 }
 
-/** The start time of a process on Linux, in ticks since the machine started. */
+/**
+ * The start time of a running process on Linux, in ticks since the machine started. Empty for a
+ * zombie, which has ended but keeps its `pid` until its parent reaps it.
+ */
 async function startOf(pid: number): Promise<string> {
   try {
     const status = await readFile(`/proc/${pid}/stat`, 'utf8')
-    return status.slice(status.lastIndexOf(')')).split(' ')[20] ?? ''
+    const fields = status.slice(status.lastIndexOf(')')).split(' ')
+    return fields[1] === 'Z' ? '' : (fields[20] ?? '')
   } catch {
     return ''
   }

@@ -1,4 +1,6 @@
 /** Folder lock: one process at a time uses a data directory. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,6 +9,7 @@ import * as assert from 'uvu/assert'
 import { FolderDisk } from '../../src/persistence/disk.ts'
 import { FolderLock } from '../../src/persistence/folder-lock.ts'
 import { FakeClock } from '../support/fake-clock.ts'
+import { NOT_LINUX, skipIf } from '../support/skip.ts'
 import { until } from '../support/until.ts'
 
 const test = suite('persistence: folder lock')
@@ -63,6 +66,22 @@ test('the lock of another container with the same name and process number counts
   const twin = JSON.stringify({ ...(await ownContent()), scope: 'another namespace', started: '1' })
   assert.match(await take(twin, renew), 'is used by process')
   assert.is(await take(twin, () => {}), 'taken')
+})
+
+skipIf(NOT_LINUX, test)('the lock of a killed process is taken, even if its parent does not reap it', async () => {
+  const parent = spawn('sh', ['-c', 'sleep 60 & echo $!; exec sleep 60'])
+  const statOf = (pid?: number): string[] => readFileSync(`/proc/${pid}/stat`, 'utf8').split(' ')
+  try {
+    const pid = Number(String(await once(parent.stdout, 'data')))
+    const content = JSON.stringify({ ...(await ownContent()), pid, started: statOf(pid)[21] })
+    assert.match(await take(content, () => {}), `is used by process ${pid}`)
+    await until(() => statOf(parent.pid)[1] === '(sleep)')
+    process.kill(pid, 'SIGKILL')
+    await until(() => statOf(pid)[2] === 'Z')
+    assert.is(await take(content, () => {}), 'taken')
+  } finally {
+    parent.kill()
+  }
 })
 
 test('a lock that is released meanwhile is taken', async () => {
