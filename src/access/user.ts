@@ -16,6 +16,9 @@ import type { CommandIndex, CommandSet } from './command-index.ts'
 export const READS = 1
 export const WRITES = 2
 
+/** The highest value of the option `maxKeyBytes`, which limits keys and channels. */
+const MAX_NAME_BYTES = 65_535
+
 export interface KeyRule {
   readonly pattern: string
   /** The access that the pattern allows: `READS`, `WRITES` or both. */
@@ -153,9 +156,9 @@ class Pattern {
   }
 
   matches(bytes: Bytes, start: number, end: number): boolean {
-    return this.#prefix === null
-      ? matchesGlob(this.#bytes, bytes, start, end) === true
-      : startsWith(bytes, start, end, this.#prefix)
+    if (this.#prefix !== null) return startsWith(bytes, start, end, this.#prefix)
+    // Permissions are checked before lengths. An invalid name is not worth a long match.
+    return end - start <= MAX_NAME_BYTES && matchesGlob(this.#bytes, bytes, start, end)
   }
 
   /** Whether every key with this prefix matches. Always false unless the pattern is `prefix*`. */

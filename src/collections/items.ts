@@ -1,7 +1,7 @@
 /** Commands that sets, hashes and sorted sets have in common. */
 
 import { flags } from '../lib/codes.ts'
-import { matchesGlob } from '../lib/glob.ts'
+import { tryGlob } from '../lib/glob.ts'
 import { randomBelow, SeededRandom, shuffle } from '../lib/random.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import { ValueKind } from '../model/item.ts'
@@ -95,7 +95,7 @@ export function scanItems(call: Call): ErrorCode | null {
   const visit = ({ at, itemBytes, keyStart, keyEnd }: Sequence): void => {
     if (error !== null) return
     const extraSteps = MATCH_STEPS_PER_BYTE * (keyEnd - keyStart)
-    const matches = pattern === null || matchesGlob(pattern, buffer, keyStart, keyEnd, false, extraSteps)
+    const matches = pattern === null || tryGlob(pattern, buffer, keyStart, keyEnd, false, extraSteps)
     if (matches === null) error = 'PATTERN_TOO_COSTLY'
     if (!matches) return
     results.raw(

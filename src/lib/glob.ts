@@ -4,14 +4,14 @@
  *
  * Backtracking returns only to the last `*`, because making an earlier `*` match more text never
  * helps. So a match takes at most O(pattern x text) steps, whereas the recursive matcher of Redis
- * can take exponentially many (`a*a*a*a*b`). The number of steps is also limited, and a match that
- * needs more has no result. Each byte that a `*` consumes costs a step, unless the `*` ends the
- * pattern. On a 1 KiB text, a pattern of about 70 bytes can reach the limit by backtracking.
- * Callers limit the length of patterns.
+ * can take exponentially many (`a*a*a*a*b`).
+ *
+ * That is still too much for the patterns of clients. A caller that can fail in the middle of its
+ * work limits the steps with `tryGlob`. Any other caller checks `backtrackBytes` beforehand.
  */
 import type { Bytes } from './bytes.ts'
 
-/** The number of pattern bytes that one match may examine, including repeats after backtracking. */
+/** The number of pattern bytes that `tryGlob` may examine, including repeats after backtracking. */
 const MAX_STEPS = 64 * 1024
 
 const STAR = 0x2a
@@ -22,11 +22,32 @@ const CARET = 0x5e
 const BACKSLASH = 0x5c
 const DASH = 0x2d
 
+/** Whether the pattern matches all of `text[start, end)`. O(pattern x text). Allocates nothing. */
+export function matchesGlob(pattern: Bytes, text: Bytes, start?: number, end?: number, ignoreCase?: boolean): boolean {
+  return tryGlob(pattern, text, start, end, ignoreCase, Number.POSITIVE_INFINITY) === true
+}
+
 /**
- * Whether the pattern matches all of `text[start, end)` within `MAX_STEPS` + `extraSteps`.
- * Returns `null` if that takes more steps. O(pattern x text). Allocates nothing.
+ * The length of the longest part of a pattern that follows a `*`, up to the next one. A match takes
+ * about that many steps for each byte of the text at most.
  */
-export function matchesGlob(
+export function backtrackBytes(pattern: Bytes): number {
+  let longest = 0
+  let partAt = pattern.length
+  for (let p = 0; p < pattern.length; ) {
+    const next = nextElement(pattern, p)
+    if (pattern[p] === STAR) partAt = next
+    longest = Math.max(longest, next - partAt)
+    p = next
+  }
+  return longest
+}
+
+/**
+ * Like `matchesGlob`, but returns `null` after `MAX_STEPS` + `extraSteps`. Each byte that a `*`
+ * consumes costs a step, unless the `*` ends the pattern.
+ */
+export function tryGlob(
   pattern: Bytes,
   text: Bytes,
   start: number = 0,

@@ -60,6 +60,14 @@ test('patterns are globs, and `~*` is every key', () => {
   assert.not(userWith('~* resetkeys ~a').readsAllKeys)
 })
 
+test('a costly pattern allows each valid name that it matches', () => {
+  const pattern = `*${'a'.repeat(500)}b`
+  const user = userWith(`~${pattern} &${pattern}`)
+  const name = key(`${'a'.repeat(1000)}b`)
+  assert.ok(user.mayRead(name) && user.mayUseChannel(name))
+  assert.not(user.mayRead(key(`${'x'.repeat(65_535)}${name}`)))
+})
+
 test('channels: PSUBSCRIBE needs the very pattern of the rule', () => {
   const user = userWith('&news.*')
   assert.ok(user.mayUseChannel(key('news.art')))

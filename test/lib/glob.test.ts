@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { matchesGlob } from '../../src/lib/glob.ts'
+import { backtrackBytes, matchesGlob, tryGlob } from '../../src/lib/glob.ts'
 
 const test = suite('lib/glob')
 
@@ -59,7 +59,7 @@ function readsOfMismatch(pattern: Buffer, text: string): number {
       return Reflect.get(bytes, index)
     },
   })
-  assert.not(matchesGlob(pattern, counting, 0, text.length))
+  assert.not(tryGlob(pattern, counting, 0, text.length))
   return reads
 }
 
@@ -70,25 +70,30 @@ test('backtracking returns only to the last star, so many stars cost little', ()
 
 test('a match that takes more than 65,536 steps has no result', () => {
   const costly = Buffer.from(`*${'a'.repeat(500)}b*`)
-  assert.ok(matchesGlob(costly, Buffer.from(`${'a'.repeat(600)}bc`)))
-  assert.is(matchesGlob(costly, Buffer.from(`${'a'.repeat(1000)}bc`)), null)
+  assert.ok(tryGlob(costly, Buffer.from(`${'a'.repeat(600)}bc`)))
+  assert.is(tryGlob(costly, Buffer.from(`${'a'.repeat(1000)}bc`)), null)
   const classes = Buffer.from(`*${`[${'x'.repeat(90)}a]`.repeat(10)}b*`)
-  assert.ok(matchesGlob(classes, Buffer.from(`${'a'.repeat(20)}bc`)))
-  assert.not(matchesGlob(classes, Buffer.from(`${'a'.repeat(1000)}bc`)))
-  assert.ok(matchesGlob(Buffer.from('a'.repeat(1024)), Buffer.from('a'.repeat(1024))))
+  assert.ok(tryGlob(classes, Buffer.from(`${'a'.repeat(20)}bc`)))
+  assert.not(tryGlob(classes, Buffer.from(`${'a'.repeat(1000)}bc`)))
+  assert.ok(tryGlob(Buffer.from('a'.repeat(1024)), Buffer.from('a'.repeat(1024))))
   const reads = readsOfMismatch(costly, 'a'.repeat(1024))
   assert.ok(reads <= 65_536, `${reads} reads`)
 })
 
 test('a long text matches a final star, and other stars with extra steps', () => {
   const text = Buffer.from(`${'a'.repeat(70_000)}b`)
-  assert.ok(matchesGlob(Buffer.from('a*'), text))
-  assert.not(matchesGlob(Buffer.from('*b'), text))
-  assert.ok(matchesGlob(Buffer.from('*b'), text, 0, text.length, false, text.length))
+  assert.ok(tryGlob(Buffer.from('a*'), text))
+  assert.not(tryGlob(Buffer.from('*b'), text))
+  assert.ok(tryGlob(Buffer.from('*b'), text, 0, text.length, false, text.length))
 })
 
 test('bytes above 127 and zero bytes are bytes like others', () => {
   assert.ok(matchesGlob(Buffer.from([0x00, 0x2a, 0xff]), Buffer.from([0x00, 0x80, 0x81, 0xff])))
+})
+
+test('backtracking covers the longest part after a star, which an escaped star does not end', () => {
+  const lengths = { abcdef: 0, 'abcdef*': 0, 'abcdef*ab*abc*a': 3, '*a\\*b': 4, '*a[*]b': 5 }
+  for (const [pattern, bytes] of Object.entries(lengths)) assert.is(backtrackBytes(Buffer.from(pattern)), bytes)
 })
 
 test.run()

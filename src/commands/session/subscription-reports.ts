@@ -127,5 +127,5 @@ export class SubscriptionReports {
 }
 
 function matches({ matching }: NameQuery, name: string): boolean {
-  return matching === null || matchesGlob(matching, Buffer.from(name, 'latin1')) === true
+  return matching === null || matchesGlob(matching, Buffer.from(name, 'latin1'))
 }

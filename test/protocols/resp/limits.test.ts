@@ -478,4 +478,14 @@ test('a pattern that is too costly for a key or an item is an error, not a misma
     )
 })
 
+test('a pattern for channels is refused at once, or matches every channel that it should', async () => {
+  const server = await start()
+  const [client, subscriber] = [await server.client(), await server.client()]
+  const pattern = `*${'a'.repeat(255)}b`
+  for (const command of ['PSUBSCRIBE', 'PUBSUB CHANNELS', 'CONFIG GET', 'COMMAND LIST FILTERBY PATTERN'])
+    await client.ask(`${command} ${pattern}c`, '-ERR pattern is too costly, the limit is 256 bytes after each *\r\n')
+  await subscriber.ask(`PSUBSCRIBE ${pattern}`, `*3\r\n$10\r\npsubscribe\r\n$257\r\n${pattern}\r\n:1\r\n`)
+  await client.ask(`PUBLISH ${'a'.repeat(1000)}b m`, ':1\r\n')
+})
+
 test.run()

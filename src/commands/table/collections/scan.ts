@@ -16,8 +16,8 @@ import { prepareStrings, resultsOf, writeStrings } from './actions.ts'
  */
 const MAX_COUNT = 1000
 /**
- * The maximum length of a MATCH pattern. The glob matcher (`lib/glob.ts`) would match nothing with
- * a longer one.
+ * The maximum length of a MATCH pattern. The glob matcher (`lib/glob.ts`) would run out of steps
+ * with a longer one.
  */
 const MAX_PATTERN_BYTES = 64 * 1024
 

@@ -5,7 +5,7 @@
  */
 import type { Limits } from '../../../cache/cache.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
-import { matchesGlob } from '../../../lib/glob.ts'
+import { tryGlob } from '../../../lib/glob.ts'
 import { forEachInSlices } from '../../../lib/time-slice.ts'
 import type { Entry } from '../../../model/entry.ts'
 import { type Done, ERRORS, mapDone } from '../../../model/errors.ts'
@@ -63,7 +63,7 @@ function runKeys(call: Call): void {
     call,
     {
       query: { prefix: literalPrefix(pattern), suffix: literalSuffix(pattern), after: null, values: false },
-      matches: ({ key, keyStart, keyEnd }) => matchesGlob(pattern, key, keyStart, keyEnd),
+      matches: ({ key, keyStart, keyEnd }) => tryGlob(pattern, key, keyStart, keyEnd),
       maxKeys: Infinity,
       maxBytes: MAX_KEYS_BYTES,
     },
@@ -89,7 +89,7 @@ function keyScanOptions(args: Call['args'], { maxKeyBytes }: Limits): ScanOption
 
 function matcherOf(pattern: Buffer | null, type: string | null): (entry: Entry) => boolean | null {
   return ({ key, keyStart, keyEnd, kind }) =>
-    (type === null || type === typeName(kind)) && (pattern === null || matchesGlob(pattern, key, keyStart, keyEnd))
+    (type === null || type === typeName(kind)) && (pattern === null || tryGlob(pattern, key, keyStart, keyEnd))
 }
 
 type LocalCall = Omit<Call, 'later'>

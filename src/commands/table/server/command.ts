@@ -7,7 +7,7 @@ import { matchesGlob } from '../../../lib/glob.ts'
 import { Arguments } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
-import { patternArgument } from '../arguments/name-argument.ts'
+import { cheapPatternArgument } from '../arguments/name-argument.ts'
 import { helpRow, NO_KEY } from '../builders.ts'
 import type { Call, CommandRow, SessionCommand } from '../command.ts'
 import { accessTo, keyAfter } from '../key-positions.ts'
@@ -240,7 +240,7 @@ function list({ args, reply, cache }: Call, rows: readonly CommandRow[]): void {
   ])
   let found = all
   if (args.count === 5 && args.is(2, 'FILTERBY')) {
-    const filter = patternArgument(args, 4, cache.limits)
+    const filter = cheapPatternArgument(args, 4, cache.limits)
     const text = args.text(4).toLowerCase()
     if (args.is(3, 'PATTERN'))
       found = all.filter((each) => matchesGlob(filter, Buffer.from(each.name), 0, each.name.length, true))

@@ -16,7 +16,7 @@ import { keyOfChannel } from '../../session/keyspace-events.ts'
 import { type ChannelKind, MEMBER_CHANNEL, SHARD_CHANNEL } from '../../session/pubsub.ts'
 import type { Session } from '../../session/session.ts'
 import type { NameQuery } from '../../session/subscription-reports.ts'
-import { checkChannel, patternArgument } from '../arguments/name-argument.ts'
+import { cheapPatternArgument, checkChannel } from '../arguments/name-argument.ts'
 import { ALL_KEYS, helpRow, NO_KEY, ONE_KEY, replyWhen, replyWithResult } from '../builders.ts'
 import type { Call, CommandRow } from '../command.ts'
 
@@ -25,7 +25,7 @@ import type { Call, CommandRow } from '../command.ts'
  * patterns.
  */
 interface Kind {
-  /** Throws `ReplyError` if the name is too long. */
+  /** Throws `ReplyError` if the name is too long, or a pattern too costly. */
   readonly check: (args: Arguments, i: number, limits: Limits) => void
   readonly names: (session: Session) => Set<string>
   readonly add: (session: Session, name: string) => void
@@ -40,7 +40,7 @@ const CHANNELS: Kind = {
 }
 
 const PATTERNS: Kind = {
-  check: patternArgument,
+  check: cheapPatternArgument,
   names: (session) => session.patterns,
   add: (session, name) => session.server.pubsub.subscribePattern(name, session.control),
   remove: (session, name) => session.server.pubsub.unsubscribePattern(name, session.control),
@@ -348,7 +348,7 @@ function listChannels(call: Call, kind: ChannelKind): void {
     )
   }
   const { args, cache, session } = call
-  const matching = args.count > 2 ? Buffer.from(patternArgument(args, 2, cache.limits)) : null
+  const matching = args.count > 2 ? Buffer.from(cheapPatternArgument(args, 2, cache.limits)) : null
   const found: string[] = []
   const judge = (name: string): void => {
     const key = keyOfChannel(name)

@@ -15,7 +15,7 @@ import { infoText, isWanted, keyspaceSection } from '../../session/info.ts'
 import { KEYSPACE_EVENTS } from '../../session/keyspace-events.ts'
 import type { RespServerState } from '../../session/session.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
-import { patternArgument } from '../arguments/name-argument.ts'
+import { cheapPatternArgument } from '../arguments/name-argument.ts'
 import { containerRow, directRows, helpRow, replyOk, replyWhen, replyWithResult, writeHelp } from '../builders.ts'
 import type { Call, CommandFlag, CommandRow } from '../command.ts'
 
@@ -271,7 +271,7 @@ function configGet(call: Call): void {
   const { settings, keyspaceEvents } = session.server
   const found = new Set<string>()
   for (let i = 2; i < args.count; i++) {
-    const pattern = patternArgument(args, i, cache.limits)
+    const pattern = cheapPatternArgument(args, i, cache.limits)
     for (const name of settings.names())
       if (matchesGlob(pattern, Buffer.from(name), 0, name.length, true)) found.add(name)
   }
