@@ -9,20 +9,18 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Random, randomBelow, SeededRandom, SystemRandom } from '../../src/lib/random.ts'
-import { COMMANDS, type RespServer } from '../../src/protocols/resp/index.ts'
+import { COMMANDS } from '../../src/protocols/resp/index.ts'
 import { CommandStream, type StreamedCommand, StreamedRun } from '../support/command-stream.ts'
-import { localCache } from '../support/local-cache.ts'
 import { type Argument, encodeCommand, RawClient } from '../support/raw-resp.ts'
 import { RedisServer } from '../support/redis-server.ts'
+import { type Server, startServer } from '../support/redis-twin.ts'
 import { alike, likenessOf } from '../support/resp-likeness.ts'
-import { respClient } from '../support/resp-server.ts'
 import { missing, skipIf } from '../support/skip.ts'
 import { CONVERSATIONS } from './resp-conversations.ts'
 
 interface Context {
   redis: RedisServer
-  server: RespServer
-  port: number
+  server: Server
 }
 
 /** The same client on redis-server and on Jackdaw. */
@@ -62,13 +60,12 @@ const test = skipIf(missing('redis-server'), suite<Context>('resp: differential'
 
 test.before(async (context) => {
   context.redis = await RedisServer.start()
-  context.server = respClient({ cache: localCache().cache })
-  context.port = await context.server.listen('127.0.0.1', 0)
+  context.server = await startServer()
 })
 
 test.after(async ({ redis, server }) => {
   await redis?.close()
-  await server?.close(0)
+  await server?.close()
 })
 
 for (const protocol of [2, 3]) {
@@ -79,6 +76,8 @@ for (const protocol of [2, 3]) {
   })
 
   for (const [name, lines] of CONVERSATIONS) {
+    // The patterns of SORT cannot name keys of other slots in a sharded cluster.
+    if (name === 'SORT' && process.env['TWIN_CLUSTER'] === 'sharded') continue
     test(`${name}, in RESP${protocol}`, async (context) => {
       const pair = await connect(context, protocol)
       try {
@@ -122,10 +121,10 @@ function splitInfo(reply: string): string[] {
   return [name ?? '', arity ?? '', sorted.join(' '), first ?? '', last ?? '', step ?? '']
 }
 
-async function connect({ redis, port }: Context, protocol: number): Promise<Pair> {
+async function connect({ redis, server }: Context, protocol: number): Promise<Pair> {
   const pair = {
     theirs: await RawClient.connect({ path: redis.path }),
-    ours: await RawClient.connect({ port, host: '127.0.0.1' }),
+    ours: await RawClient.connect({ port: server.port, host: '127.0.0.1' }),
   }
   if (protocol === 3)
     for (const client of [pair.theirs, pair.ours]) assert.match((await client.ask('HELLO', '3')).toString(), /^%/)

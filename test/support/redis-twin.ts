@@ -18,12 +18,13 @@ type Alike = (command: readonly Argument[], wanted: Buffer, answered: Buffer) =>
 
 const alikeByName: Alike = ([name], wanted, answered) => alike(likenessOf(name as Argument), [], wanted, answered)
 
-interface Server {
+export interface Server {
   readonly port: number
   close(): Promise<void>
 }
 
-async function startServer(): Promise<Server> {
+/** Starts the Jackdaw side of a comparison. */
+export async function startServer(): Promise<Server> {
   const { TWIN_CLUSTER } = process.env
   if (TWIN_CLUSTER === undefined) {
     const server = respClient({ cache: localCache().cache })
