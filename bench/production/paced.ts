@@ -36,8 +36,13 @@ export async function measurePaced({ quick }: Plan): Promise<Section> {
     for (const server of pair) server.moveTo(BOTH_CORES)
     return measure(pair, [pair[0]], 1000).finally(() => Promise.all(pair.map((server) => server.end())))
   }
-  const members = async (count: number, profile: Profile = 'cache'): Promise<string[]> => {
-    await using pods = await Pods.start(count, DEFAULT_STORE_MIB, { isPersistent: profile === 'store' }, { profile })
+  const members = async (
+    count: number,
+    profile: Profile = 'cache',
+    flags: { ack?: string } = {},
+  ): Promise<string[]> => {
+    const isPersistent = profile === 'store'
+    await using pods = await Pods.start(count, DEFAULT_STORE_MIB, { isPersistent }, { profile, ...flags })
     const asked = profile === 'store' ? [await primaryOf(pods)] : pods.all
     return await measure(pods.all, asked, asked.length * 20_000)
   }
@@ -53,6 +58,7 @@ export async function measurePaced({ quick }: Plan): Promise<Section> {
       ['one member', ...(await members(1))],
       ['three members, `cache`', ...(await members(3))],
       ['three members, `read-heavy`', ...(await members(3, 'read-heavy'))],
+      ['three members, `read-heavy` with `ack=all`', ...(await members(3, 'read-heavy', { ack: 'all' }))],
       ['three members, `store`, at the primary', ...(await members(3, 'store'))],
     ],
     notes: [],
