@@ -137,8 +137,8 @@ async function runUnit(unit: string, port: string, passed: Set<string>, failed: 
     env: { ...process.env, TERM: 'dumb' },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
+  if (values.verbose) child.stdout.on('data', (chunk) => process.stdout.write(chunk))
   const [output] = await Promise.all([text(child.stdout), once(child, 'exit')])
-  if (values.verbose) console.log(output)
   for (const [, result, name] of output.matchAll(/^\[(ok|err|exception)\]: (.*?)(?: \(\d+ ms\)| in tests\/.*)?$/gm)) {
     const test = `${unit}: ${name}`
     if (result === 'ok') passed.add(test)
