@@ -103,6 +103,11 @@ export const LOCK_MS = 1000
 export const MAX_LOCK_WAIT_MS = 2000
 export const MAX_WAITING_LOCKS = 1000
 /**
+ * The number of a member's transactions on the same slots that are under way at once. Higher: more
+ * of them overlap their waits for replicas and disks, but each waits longer for its locks.
+ */
+export const MAX_RIVAL_TRANSACTIONS = 8
+/**
  * Limits for the number of keys in a cross-slot transaction, and for the size of its entries at one
  * primary. Two values of `maxValueBytes` are allowed on top, for the source and target of a RENAME.
  * `MAX_LOCKED_BYTES` also limits the results of one speculative execution. Higher: more memory at

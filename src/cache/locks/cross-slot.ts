@@ -43,6 +43,7 @@ import { type ResponseRoom, UNKNOWN_BYTES, whenRoom } from '../response-room.ts'
 import { LockedEntries, LockedRunner } from './locked-entries.ts'
 import type { RemoteCollection } from './remote-collection.ts'
 import { type LockResponse, type SlotLocks, tooLarge } from './slot-locks.ts'
+import { type EndTurn, TransactionQueues } from './transaction-queues.ts'
 
 /**
  * An upper bound for the bytes that one write needs in a message for its timestamps and length
@@ -65,12 +66,16 @@ export interface CrossSlotRequest {
    * last call are committed.
    */
   readonly run: (operations: OperationRunner) => void
-  /** Called once, at the latest after the timeout. */
+  /** Called once, at the latest after the timeout, which `transaction-queues.ts` can extend. */
   readonly done: (error: CacheError | null) => void
 }
 
+interface StartedRequest extends CrossSlotRequest {
+  readonly endTurn: EndTurn
+}
+
 interface Attempt {
-  readonly request: CrossSlotRequest
+  readonly request: StartedRequest
   readonly deadlineMs: number
   /**
    * When the transaction's first slot lock was granted or last renewed, by `Clock.now`. Locks
@@ -91,6 +96,7 @@ export class CrossSlotTransactions {
   readonly #locks: SlotLocks
   readonly #replicaReads: ReplicaReads
   readonly #calls: MemberCalls
+  readonly #queues: TransactionQueues
   /**
    * The sequence number in the latest transaction ID. The sequence starts at the current time in
    * ms, so that a restarted member does not reuse the IDs of its previous process.
@@ -102,6 +108,7 @@ export class CrossSlotTransactions {
     this.#context = context
     this.#locks = locks
     this.#calls = new MemberCalls(context.calls)
+    this.#queues = new TransactionQueues(context.clock)
     this.#lastNumber = context.hybrid.physicalMs()
   }
 
@@ -112,10 +119,17 @@ export class CrossSlotTransactions {
       )
       return
     }
-    this.#attempt(request, this.#context.clock.now() + this.#context.forwardTimeoutMs)
+    request.timing?.enter('queue')
+    this.#queues.enter(request.keys, (sinceMs, endTurn) => {
+      const done = (error: CacheError | null): void => {
+        endTurn(error === null)
+        request.done(error)
+      }
+      this.#attempt({ ...request, done, endTurn }, sinceMs + this.#context.forwardTimeoutMs)
+    })
   }
 
-  #attempt(request: CrossSlotRequest, deadlineMs: number): void {
+  #attempt(request: StartedRequest, deadlineMs: number): void {
     const { clock, forwardTimeoutMs, store } = this.#context
     if (clock.now() >= deadlineMs || request.requester?.gone === true) {
       request.done(
@@ -157,6 +171,7 @@ export class CrossSlotTransactions {
     const { room, requester, done } = request
     if (room?.take(UNKNOWN_BYTES) === false) {
       this.#unlockAll(attempt, keys.length)
+      request.endTurn(false)
       whenRoom(clock, { room, requester, fail: done }, UNKNOWN_BYTES, () => this.run(request))
       return
     }
@@ -212,7 +227,7 @@ export class CrossSlotTransactions {
     })
   }
 
-  #retry(request: CrossSlotRequest, deadlineMs: number): void {
+  #retry(request: StartedRequest, deadlineMs: number): void {
     this.#context.clock.after(TRANSACTION_RETRY_MS, () => this.#attempt(request, deadlineMs))
   }
 

@@ -7,7 +7,7 @@ import { AckMode, Condition, ExpiryMode, Op } from '../../../src/cache/operation
 import { LOCK, UNLOCK } from '../../../src/cache/remote/lock-calls.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { ask, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
-import { CacheCluster } from '../cache-cluster.ts'
+import { CacheCluster, TIMEOUT_MS } from '../cache-cluster.ts'
 
 const test = suite('transactions over several slots')
 
@@ -335,6 +335,24 @@ test('transactions get a lock in the order of their arrival, also if they wait l
     cluster.clock.advance(200)
   }
   assert.is(read(cluster, two), '1212')
+})
+
+test('a burst on the same slots outlasts the timeout while it makes progress, and only then', () => {
+  const cluster = new CacheCluster()
+  const [one, two] = keysOfAll(cluster)
+  const { locked } = cluster.ownerOf(one)
+  const statesOfBurst = (blockedMs: number): string[] => {
+    locked.add(slotOf(Buffer.from(one)))
+    const operations = [one, two].map((key) => operationOf(Op.Increment, key, '1'))
+    const burst = Array.from({ length: 100 }, () => askTransaction(cluster.cache('c'), operations))
+    cluster.clock.advance(blockedMs)
+    locked.clear()
+    cluster.clock.advance(2000)
+    return [...new Set(burst.map(({ state }) => state))]
+  }
+  assert.equal(statesOfBurst(TIMEOUT_MS + 100), ['TRY_AGAIN'])
+  assert.equal(statesOfBurst(TIMEOUT_MS - 100), ['done'])
+  assert.equal([read(cluster, one), read(cluster, two)], ['100', '100'])
 })
 
 test.run()

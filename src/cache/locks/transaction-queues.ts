@@ -1,0 +1,54 @@
+/**
+ * Transaction queues: where this member's transactions on the same slots wait for each other, as
+ * in a burst at one rate limit.
+ *
+ * Each of them holds its locks for some round trips, so a burst can take longer than the timeout.
+ * Only the first few ask the primaries for locks. The timeout of the others starts again whenever
+ * one ahead of them succeeds. So a queue that moves fails nobody, and one that stands still times
+ * out as usual.
+ */
+import type { Clock } from '../../lib/clock.ts'
+import { slotOf } from '../../model/slot.ts'
+import { MAX_RIVAL_TRANSACTIONS } from '../options.ts'
+
+/** Gives a transaction's turn to the next one. Only the first call counts. */
+export type EndTurn = (hasSucceeded: boolean) => void
+
+interface Queue {
+  readonly waiting: (() => void)[]
+  running: number
+  lastSuccessMs: number
+}
+
+export class TransactionQueues {
+  readonly #clock: Clock
+  /** The queues with running transactions, by their list of slots. */
+  readonly #queues = new Map<string, Queue>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Calls `start`, now or later, with the time from which the transaction's timeout counts. */
+  enter(keys: readonly Buffer[], start: (sinceMs: number, endTurn: EndTurn) => void): void {
+    const name = [...new Set(keys.map((key) => slotOf(key)))].sort().join()
+    const arrivedMs = this.#clock.now()
+    const queue = this.#queues.get(name) ?? { waiting: [], running: 0, lastSuccessMs: arrivedMs }
+    this.#queues.set(name, queue)
+    let hasEnded = false
+    const endTurn: EndTurn = (hasSucceeded) => {
+      if (hasEnded) return
+      hasEnded = true
+      if (hasSucceeded) queue.lastSuccessMs = this.#clock.now()
+      const next = queue.waiting.shift()
+      if (next !== undefined) this.#clock.soon(next)
+      else if (--queue.running === 0) this.#queues.delete(name)
+    }
+    const begin = (): void => start(Math.max(arrivedMs, queue.lastSuccessMs), endTurn)
+    if (queue.running === MAX_RIVAL_TRANSACTIONS) queue.waiting.push(begin)
+    else {
+      queue.running++
+      begin()
+    }
+  }
+}
