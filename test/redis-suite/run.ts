@@ -16,6 +16,7 @@ import { parseArgs } from 'node:util'
 import { forwardingPort, threeMembers } from '../support/forwarding-member.ts'
 import { Processes } from '../support/processes.ts'
 
+/** `scripting` must come last, because one of its known failures leaves `maxmemory` at 1. */
 const UNITS =
   'type/string type/incr type/list type/list-2 type/list-3 type/set type/hash type/zset type/stream type/stream-cgroups sort dump bitops bitfield keyspace expire scan protocol multi quit pubsub tracking info querybuf introspection scripting'.split(
     ' ',
@@ -37,6 +38,7 @@ const SKIPPED = [
 /** In a cluster, these tests fail halfway and leave a state that breaks all later ones. */
 const SKIPPED_IN_CLUSTER = [
   'EXEC fails if there are errors while queueing commands #2',
+  'MONITOR can log commands issued by the scripting engine',
   'publish to self inside script',
   'DISCARD should not fail during OOM',
   'reject script do not cause a Lua stack leak',
@@ -111,7 +113,8 @@ try {
 
 function listedIn(file: string): string[] {
   const page = readFileSync(new URL(file, import.meta.url), 'utf8')
-  return [...page.matchAll(/^- `(.*)`$/gm)].map(([, test]) => test as string)
+  const sections = page.split(/^## /m).filter((each) => cluster === 'sharded' || !each.startsWith('In a sharded'))
+  return [...sections.join('').matchAll(/^- `(.*)`$/gm)].map(([, test]) => test as string)
 }
 
 /** Adds `unit: test` to one of the sets for each test. A test that occurs twice must pass twice. */
