@@ -95,6 +95,8 @@ export class ClusterTime {
   #offsetMs: number
   #wallOffsetMs: number
   #settled = false
+  /** Whether the time still has the error of measuring other members' clocks at the start. */
+  #isEstimate = false
   #metMs: number | null = null
   /**
    * Whether the wall clock of this machine is being ignored, because most members disagree with it.
@@ -153,6 +155,7 @@ export class ClusterTime {
     if (established.length > 0) {
       if (!waited && peers.length * 2 <= live && peers.length < ENOUGH_CLOCKS) return null
       this.#offsetMs = median(established)
+      this.#isEstimate = this.#offsetMs !== wall
     } else {
       const all = [wall, ...peers.map(({ clockOffsetMs }) => clockOffsetMs)]
       const middle = median(all)
@@ -171,7 +174,8 @@ export class ClusterTime {
     const walls = [wall, ...peers.map(({ wallOffsetMs }) => wallOffsetMs)]
     if (isMost(count(walls, wall, this.#refusing ? RECONCILED_MS : AGREEMENT_MS), members)) {
       this.#refusing = false
-      if (Math.abs(aheadMs) < DEAD_BAND_MS) return null
+      if (Math.abs(aheadMs) < DEAD_BAND_MS && !this.#isEstimate) return null
+      this.#isEstimate = false
       this.#offsetMs = wall
       if (Math.abs(aheadMs) <= AGREEMENT_MS) return null
       this.#followedTotal++

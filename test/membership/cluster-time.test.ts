@@ -306,4 +306,15 @@ test('for any wall clocks, the members finally use one time: that of most wall c
   )
 })
 
+test('the error of measuring other clocks does not stay once the wall clocks agree', () => {
+  const time = starting()
+  const peers = [{ clock: -9 }, { clock: -9 }]
+  lookAt(time, { peers })
+  assert.is(aheadMs(time), -9)
+  lookAt(time, { peers })
+  assert.is(aheadMs(time), 0)
+  lookAt(time, { peers, wall: 1 })
+  assert.is(aheadMs(time), 0)
+})
+
 test.run()
