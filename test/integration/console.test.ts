@@ -144,15 +144,22 @@ test('New key creates a key, and does not replace one', async ({ browser, url, m
   browser.complaints.length = 0
 })
 
-test('a stream shows its groups with their pending entries and their lag', async ({ browser, url, member }) => {
+test('a stream shows its fields by name, and the pending entries and lag of groups', async ({
+  browser,
+  url,
+  member,
+}) => {
   const commands = [
     'XGROUP CREATE jobs mail $ MKSTREAM',
-    ...Array(5).fill('XADD jobs * to ada'),
+    'XADD jobs 1-0 to ada',
+    ...Array(4).fill('XADD jobs * to bob to eve'),
     'XREADGROUP GROUP mail w COUNT 2 STREAMS jobs >',
   ]
   await call(member.ports.http, '/pipeline', { body: JSON.stringify(commands.map((command) => command.split(' '))) })
   await openKey(browser, url, 'jobs')
   assert.equal(await browser.texts('.ranks td'), ['mail', '1', '2', '3'])
+  const fields = await browser.texts('.tree li li')
+  assert.equal(fields.slice(0, 5), ['to: "ada"', '0: "to"', '1: "bob"', '2: "to"', '3: "eve"'])
   await call(member.ports.http, '/delete', { body: '["jobs"]' })
 })
 

@@ -17,6 +17,20 @@ export function sourceTree(json: string): SourceTree {
 }
 
 /**
+ * Turns the JSON of a stream into an object of its entries by ID, each with its values by field. An
+ * entry stays a list if one of its fields occurs twice or is not text.
+ */
+export function streamByIds(json: string): string {
+  const entries = (JSON.parse(json) as { id: string; fields: unknown[] }[]).map(({ id, fields }) => {
+    const names = fields.filter((name, i) => i % 2 === 0 && typeof name === 'string')
+    if (2 * new Set(names).size < fields.length) return `"${id}":${JSON.stringify(fields)}`
+    const pairs = names.map((name, i) => `${JSON.stringify(name)}:${JSON.stringify(fields[2 * i + 1])}`)
+    return `"${id}":{${pairs.join()}}`
+  })
+  return `{${entries.join()}}`
+}
+
+/**
  * Repairs JSON that was cut off: given the beginning of an array or object, returns valid JSON with
  * only the complete items. Returns `null` if no item is complete.
  */

@@ -300,7 +300,7 @@ export function Facts({ facts, heardMs, numbers }: FactsProps): JSX.Element {
             <dd>
               {value.expiresInMs === null ? 'never' : `in ${span(heardMs + value.expiresInMs - nowMs)}`}
               <small>
-                {value.expiresInMs === null ? 'can still be evicted' : `at ${clock(heardMs + value.expiresInMs)} UTC`}
+                {value.expiresInMs === null ? 'it has no TTL' : `at ${clock(heardMs + value.expiresInMs)} UTC`}
               </small>
             </dd>
           </div>

@@ -7,7 +7,7 @@ import { useMemo, useState } from 'preact/hooks'
 import { bytes, whole } from '../../../src/lib/format.ts'
 import type { ShownType } from '../../../src/requests/key-facts.ts'
 import { keyPath } from './api.ts'
-import { firstItems, type SourceTree, sourceTree } from './json-text.ts'
+import { firstItems, type SourceTree, sourceTree, streamByIds } from './json-text.ts'
 
 const MAX_BYTES = 64 * 1024
 const HEX_BYTES = 512
@@ -62,7 +62,7 @@ export async function readStart(response: Response, type: ShownType): Promise<Sh
   return {
     kind: json !== null ? 'json' : text === null ? 'bytes' : 'text',
     isComplete,
-    text: json ?? text,
+    text: json !== null && type === 'stream' ? streamByIds(json) : (json ?? text),
     start: read,
     tag: response.headers.get('etag'),
   }

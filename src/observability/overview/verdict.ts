@@ -89,7 +89,7 @@ function unevenFill(members: readonly ShownMember[]): Partial<Summary> {
     level: 'warn',
     title: 'Every key is served, but the members are filled unevenly.',
     text:
-      `${most.name} is ${Math.round(100 * most.share)} % full, and ${least.name} ${Math.round(100 * least.share)} %. A full member evicts keys or refuses writes. ` +
+      `${most.name} is ${Math.round(100 * most.share)} % full, but ${least.name} only ${Math.round(100 * least.share)} %. A full member evicts keys or refuses writes. ` +
       'Keys with the same hash tag, or of a database that is not sharded, stay together. Top shows the memory by prefix.',
   }
 }
