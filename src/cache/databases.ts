@@ -8,7 +8,7 @@
 
 import { type Bytes, NO_BYTES } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
-import { forEachInSlices, TimeSlice } from '../lib/time-slice.ts'
+import { TimeSlice } from '../lib/time-slice.ts'
 import type { Entry } from '../model/entry.ts'
 import { type CacheError, type Done, mapDone } from '../model/errors.ts'
 import type { HybridClock } from '../model/hybrid-clock.ts'
@@ -34,16 +34,14 @@ import type {
 } from './cache.ts'
 import type { ClusterCache } from './cluster-cache.ts'
 import type { BatchResponses } from './execute/batch-runner.ts'
-import { executeListStart } from './execute/list-batch.ts'
 import type { OperationCheck } from './execute/operation-check.ts'
 import { LocalDatabase } from './local-database.ts'
+import { executeMany, type Failure, operationsOf } from './many-operations.ts'
 import { AckMode, ExpiryMode, type OnOutcome, Op, Operation, type OperationBatch, type Outcome } from './operation.ts'
 import type { ClusterCommands } from './remote/cluster-commands.ts'
 import type { CursorScan } from './scan/cursor-scan.ts'
 import type { OrderedScan } from './scan/ordered-scan.ts'
 import type { Topology } from './topology/topology.ts'
-
-const NO_KEYS: readonly Buffer[] = []
 
 /** Removes the database prefix from the key of an entry, in place, to get the client's key. */
 function restoreKey(entry: Entry): Entry {
@@ -185,39 +183,18 @@ export class Database implements Cache {
     operation.reset(Op.Set)
     if (refusal !== null) done(refusal, null)
     else if (to < requests.length) this.#clock.soon(() => this.#checkAndSet(requests, to, done, timing))
-    else {
-      const set = executeListStart(this, requests, setOf)
-      if (set === requests.length) done(null, { set, failed: NO_KEYS, unconfirmed: NO_KEYS, error: null })
-      else this.#setEach(requests.slice(set), set, done, timing)
-    }
+    else this.#set(requests, done, timing)
   }
 
-  /**
-   * Writes `requests` one by one. The argument `set` is the number of keys that the same `setMany`
-   * call has already written. It is added to the count in the result.
-   */
-  #setEach(requests: readonly SetRequest[], set: number, done: Done<SetManyResult>, timing: Timing | null): void {
-    let open = requests.length
-    let firstError: CacheError | null = null
-    const errors: (CacheError | null)[] = []
-    const finish = (): void => {
-      if (open > 0) return
-      const failed = requests.filter((_, i) => errors[i] !== null).map(({ key }) => key)
-      const unconfirmed = requests.filter((_, i) => errors[i]?.code === 'NOT_CONFIRMED').map(({ key }) => key)
-      done(null, { set: set + requests.length - failed.length, failed, unconfirmed, error: firstError })
-    }
-    const execute = ([i, request]: [number, SetRequest]): boolean => {
-      const operation = setOf(new Operation(), request)
-      operation.timing = timing
-      this.execute(operation, (error, _) => {
-        errors[i] = error
-        firstError ??= error
-        open--
-        finish()
-      })
-      return true
-    }
-    forEachInSlices(this.#clock, requests.entries(), execute, () => {})
+  #set(requests: readonly SetRequest[], done: Done<SetManyResult>, timing: Timing | null): void {
+    const operations = operationsOf(requests, (operation, request) => {
+      setOf(operation, request).timing = timing
+    })
+    const finish = (failures: readonly Failure[]): void => done(null, resultOf(requests, failures))
+    // Most requests have one pair. `executeMany` would add about 4 % to their CPU time.
+    if (requests.length === 1)
+      this.execute(operations.at(0) as Operation, (error, _) => finish(error === null ? [] : [{ index: 0, error }]))
+    else executeMany(this, this.#clock, operations, ignore, (_error, failures) => finish(failures))
   }
 
   scan({ prefix, suffix, after, values }: ScanQuery): Scan {
@@ -299,6 +276,21 @@ export class Database implements Cache {
 function restoreKeys<Page extends ScanPage | SlotPage>(page: Page): Page {
   for (const entry of page.entries) restoreKey(entry)
   return page
+}
+
+function ignore(): void {}
+
+function resultOf(requests: readonly SetRequest[], failures: readonly Failure[]): SetManyResult {
+  const [first] = failures
+  if (first === undefined) return { set: requests.length, failed: [], unconfirmed: [], error: null }
+  const inOrder = failures.toSorted((a, b) => a.index - b.index)
+  const keyOf = ({ index }: Failure): Buffer => (requests[index] as SetRequest).key
+  return {
+    set: requests.length - failures.length,
+    failed: inOrder.map(keyOf),
+    unconfirmed: inOrder.filter(({ error }) => error.code === 'NOT_CONFIRMED').map(keyOf),
+    error: first.error,
+  }
 }
 
 function setOf(

@@ -16,8 +16,7 @@ import type {
   SetManyResult,
   SetRequest,
 } from '../cache/cache.ts'
-import { executeListStart } from '../cache/execute/list-batch.ts'
-import { Flag, type OnOutcome, Op, type Operation, type Outcome } from '../cache/operation.ts'
+import { Flag, Op, type Operation, type Outcome } from '../cache/operation.ts'
 import { promised } from '../cache/promises.ts'
 import type { ResponseRoom } from '../cache/response-room.ts'
 import { showAsJson } from '../collections/index.ts'
@@ -157,25 +156,6 @@ export class UserCache {
    */
   keepsOrder(operation: Operation): boolean {
     return this.#cache.keepsOrder(operation)
-  }
-
-  /**
-   * Fast path for reading a list of keys: reads keys from the start of the list, for as long as the
-   * user may read them and this member can answer synchronously. Returns how many keys were read.
-   * The caller reads the rest with `execute`.
-   */
-  getListStart(keys: readonly Buffer[], maxStaleMs: number, each: OnOutcome): number {
-    if (this.#timing !== null) this.firstKey ??= keys[0] ?? null
-    const prepare = (operation: Operation, key: Buffer): Operation | null => {
-      if (!this.user.mayRead(key)) return null
-      operation.reset(Op.Get).setKey(key).flags = Flag.AnyType
-      return operation
-    }
-    const shown: OnOutcome = (index, outcome) => {
-      if (outcome.entry !== null) showAsJson(outcome.entry)
-      each(index, outcome)
-    }
-    return executeListStart(this.#cache, keys, prepare, shown, maxStaleMs)
   }
 
   /** Writes several keys. If the user may not write one of them, nothing is written. */

@@ -312,4 +312,27 @@ test('all pairs are validated in time slices before the first write', async () =
   assert.is(await size(), 12_000)
 })
 
+test('many pairs do not flood the queue of a slot without a primary, and fail after one timeout', () => {
+  const { cache, member, clock } = setting()
+  member.otherwise = null
+  const requests = Array.from({ length: 2000 }, (_, i) => request(`k${i}`))
+  const failed: unknown[] = []
+  new Database(cache).setMany(requests, (_error, result) => failed.push(result?.failed.length, result?.error?.code))
+  clock.advance(100)
+  assert.is(cache.stats().queued, 500)
+  clock.advance(1000)
+  assert.equal(failed, [2000, 'TRY_AGAIN'])
+})
+
+test('of many pairs, only one that repeats a key waits for an earlier one', () => {
+  const { cache, member, clock } = setting()
+  const database = new Database(cache).select(1)
+  member.otherwise = null
+  database.setMany([request('{k}a', 'first'), request('{k}b'), request('{k}a', 'last')], () => {})
+  assert.is(cache.stats().queued, 2)
+  member.otherwise = 'here'
+  clock.advance(100)
+  assert.is(ask(database, getOf('{k}a')).told?.entry?.value, 'last')
+})
+
 test.run()

@@ -95,7 +95,8 @@ test('the primary reports the phases of a function', () => {
 })
 
 test('the reports of parallel writes overlap, and count once', () => {
-  const writes = Array(5).fill({ key: Buffer.from(far), value: Buffer.of(1), kind: ValueKind.String, ttlMs: null, ack })
+  const keys = Array.from({ length: 5 }, (_, i) => Buffer.from(`{${far}}${i}`))
+  const writes = keys.map((key) => ({ key, value: Buffer.of(1), kind: ValueKind.String, ttlMs: null, ack }))
   assert.equal(
     phases((cache, timing, done) => cache.setMany(writes, done, timing)),
     [0, 20, 0, 20],

@@ -3,7 +3,15 @@
  * values are UTF-8 text in operations, and strings with one character for each byte in results.
  */
 import type { Cache } from '../../src/cache/cache.ts'
-import { Op, Operation, type Outcome, type Usage } from '../../src/cache/operation.ts'
+import {
+  IS_OPERATION,
+  type OnOutcome,
+  Op,
+  Operation,
+  OperationBatch,
+  type Outcome,
+  type Usage,
+} from '../../src/cache/operation.ts'
 import type { ValueKind } from '../../src/model/entry.ts'
 import type { CacheError, ErrorCode } from '../../src/model/errors.ts'
 import type { Version } from '../../src/model/version.ts'
@@ -130,6 +138,23 @@ export function ask(cache: Pick<Cache, 'execute'>, operation: Operation): Asked 
   const asked = new Asked()
   cache.execute(operation, asked.answer)
   return asked
+}
+
+const batch = new OperationBatch()
+
+/** Executes operations on the fast path of pipelines. Returns how many were executed. */
+export function askBatch(cache: Cache, operations: readonly Operation[], maxStaleMs: number, each: OnOutcome): number {
+  const keys = operations.map((operation) => operation.keyBytes())
+  Object.assign(batch, { buffer: Buffer.concat(keys), count: keys.length, maxStaleMs })
+  let at = 0
+  for (const [i, operation] of operations.entries()) {
+    batch.operations[i] = operation
+    batch.valueStart[i] = IS_OPERATION
+    batch.keyStart[i] = at
+    at += operation.keyEnd - operation.keyStart
+    batch.keyEnd[i] = at
+  }
+  return cache.executeBatch(batch, { bulk: () => {}, nil: () => {}, ok: () => {} }, each)
 }
 
 export interface AskedTransaction {

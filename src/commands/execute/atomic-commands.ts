@@ -10,6 +10,7 @@
  *     result    u8 0, 1 if a watched key has changed, or 2 after an exception | block replies
  */
 import type { Cache, Execute } from '../../cache/cache.ts'
+import { executeMany } from '../../cache/many-operations.ts'
 import { AckMode, Condition, copyOutcome, Op, Operation, type Outcome, operationRow } from '../../cache/operation.ts'
 import { MAX_LOCKED_KEYS } from '../../cache/options.ts'
 import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
@@ -20,7 +21,6 @@ import { CacheError, type Done, failureOf } from '../../model/errors.ts'
 import { slotIn, slotOf } from '../../model/slot.ts'
 import { DATABASES, storedKey } from '../../model/stored-key.ts'
 import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
-import { executeInParallel } from '../../requests/parallel-operations.ts'
 import { MAX_MEMORY_BYTES } from '../../scripting/index.ts'
 import { type Arguments, argumentsOf, readArguments } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
@@ -171,7 +171,7 @@ export class AtomicCommands {
         void outcomes.set(operations[i] as Operation, copyOutcome(outcome))
       // The result of a write cannot be dropped, so the limit must apply before it is executed.
       if (writes && room !== null) room.capBytes = MAX_RESULT_BYTES
-      executeInParallel(cache, clock, operations, barrier.around(save), barrier.around(advance))
+      executeMany(cache, clock, operations, barrier.around(save), barrier.around(advance))
     }
     advance(null)
   }

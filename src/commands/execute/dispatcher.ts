@@ -12,6 +12,7 @@
 
 import type { User } from '../../access/index.ts'
 import type { Cache } from '../../cache/cache.ts'
+import { executeBySlot, executeMany } from '../../cache/many-operations.ts'
 import { AckMode, copyOutcome, Op, type Outcome } from '../../cache/operation.ts'
 import { SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
 import type { Budget, Reservation } from '../../lib/budget.ts'
@@ -19,7 +20,6 @@ import type { CacheError } from '../../model/errors.ts'
 import { isSharded } from '../../model/slot.ts'
 import { storedKey } from '../../model/stored-key.ts'
 import type { KeyWaiters } from '../../requests/key-waiters.ts'
-import { executeAsUnits, executeInParallel } from '../../requests/parallel-operations.ts'
 import { Arguments } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
@@ -688,9 +688,10 @@ export class Dispatcher {
 
   /**
    * Executes a command that has several operations, such as MGET or DEL. If the command is atomic
-   * or its database is unsharded, the operations run as one transaction. Otherwise the writes to
-   * each slot are applied atomically, and reads run in parallel. `executed` is the number of
-   * leading keys to skip, because the fast path (`KeyBatch`) has already read them.
+   * or its database is unsharded, the operations run as one transaction. So do the writes of a
+   * single member. Otherwise the writes to each slot are applied atomically, and reads run in
+   * parallel. `executed` is the number of leading keys to skip, because the fast path (`KeyBatch`)
+   * has already read them.
    */
   #many(
     action: ManyOperations,
@@ -705,7 +706,12 @@ export class Dispatcher {
     const operations = action.prepare(args, this.#cache.limits).slice(executed)
     for (const operation of operations) adaptTo(this.#session, operation, writes, this.#cache)
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
+    const cache = this.#cache
+    const isUnit =
+      action.atomic || !isSharded(cache.database) || (writes && operations.length > 1 && cache.cluster.alone)
+    let partly = false
     const save = (index: number, outcome: Outcome): void => {
+      partly ||= outcome.written
       if (this.#closed || held > maxManyBytes) return
       try {
         held += outcomeBytes(outcome)
@@ -715,22 +721,21 @@ export class Dispatcher {
         this.#session.barrier.fail(fault)
       }
     }
-    const finish = (error: CacheError | null, operation: Op, partly: boolean): void => {
+    const finish = (error: CacheError | null): void => {
       if (this.#closed) return
       try {
         done((reply) => {
           if (held > maxManyBytes) reply.error(replyTooLarge(maxManyBytes))
           else if (error === null) action.writeReply(reply, outcomes, args, batched)
-          else reply.error(errorText(error, operation, partly))
+          else reply.error(errorText(error, operations[0]?.code ?? Op.Get, partly && !isUnit))
         })
       } catch (fault) {
         this.#session.barrier.fail(fault)
       }
     }
-    if (action.atomic || !isSharded(this.#cache.database))
-      this.#cache.transact(operations, save, (error) => finish(error, operations[0]?.code ?? Op.Get, false))
-    else if (writes) executeAsUnits(this.#cache, this.#session.clock, operations, save, finish)
-    else executeInParallel(this.#cache, this.#session.clock, operations, save, finish)
+    if (isUnit) cache.transact(operations, save, finish)
+    else if (writes) executeBySlot(cache, this.#session.clock, operations, save, finish)
+    else executeMany(cache, this.#session.clock, operations, save, finish)
   }
 
   /**

@@ -9,6 +9,8 @@
  * Such a list can be read at a replica, and some can be resent. All others run as atomic commands,
  * which create one operation at a time. So the number of operations in memory is bounded.
  */
+
+import { beginEach, worstOf } from '../../cache/many-operations.ts'
 import { copyOutcome, Op, Operation, type Outcome } from '../../cache/operation.ts'
 import { SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
@@ -16,7 +18,6 @@ import type { Clock } from '../../lib/clock.ts'
 import { garbage } from '../../lib/garbage.ts'
 import { CacheError } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
-import { beginEach, worstOf } from '../../requests/parallel-operations.ts'
 import { ReplyError } from '../reply-error.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
 import type { Session, Watch } from '../session/session.ts'

@@ -5,6 +5,7 @@
 
 import type { ServerWritableStream } from '@grpc/grpc-js'
 import type { Limits } from '../../cache/cache.ts'
+import { deleteMany, executeMany, readsOf } from '../../cache/many-operations.ts'
 import { Condition, ExpiryMode, Flag, Op, Operation } from '../../cache/operation.ts'
 import { promised, run } from '../../cache/promises.ts'
 import { MAX_LEASE_MS, MAX_REFRESH_MS, releaseOf } from '../../cache/stampede-leases.ts'
@@ -12,7 +13,6 @@ import { CacheError, type Done } from '../../model/errors.ts'
 import { tagList } from '../../model/tags.ts'
 import type { KeyWatches } from '../../requests/key-watches.ts'
 import type { LeaseReads, LeaseResult } from '../../requests/lease-reads.ts'
-import { deleteInParallel, executeInParallel } from '../../requests/parallel-operations.ts'
 import { KEY_NOT_FOUND, type UserCache } from '../../requests/user-cache.ts'
 import {
   type DeleteLeaseRequest,
@@ -186,14 +186,10 @@ export class CacheService {
 
   #getMany({ keys, max_stale_ms }: GetManyRequest, done: Done<GetManyResponse>, { cache }: Caller): void {
     const maxStaleMs = readMaxStaleMs(max_stale_ms ?? cache.maxStaleMs)
-    const operations = checkCount(keys).map((key) => {
-      const operation = new Operation().reset(Op.Get).setKey(key)
-      operation.maxStaleMs = maxStaleMs
-      return operation
-    })
+    const operations = readsOf(checkCount(keys), maxStaleMs)
     const found: (EntryMessage | undefined)[] = new Array(keys.length).fill(undefined)
     let bytes = 0
-    executeInParallel(
+    executeMany(
       cache,
       this.#searchOptions.clock,
       operations,
@@ -232,7 +228,7 @@ export class CacheService {
   async #deleteMany({ keys, ack }: DeleteManyRequest, caller: Caller): Promise<DeleteManyResponse> {
     const { clock } = this.#searchOptions
     return {
-      deleted: await deleteInParallel(caller.cache, clock, checkCount(keys), readAck(ack, caller.cache.ack), caller),
+      deleted: await deleteMany(caller.cache, clock, checkCount(keys), readAck(ack, caller.cache.ack), caller),
     }
   }
 

@@ -3,10 +3,9 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cache } from '../../../src/cache/cache.ts'
 import type { ClusterCache } from '../../../src/cache/cluster-cache.ts'
-import { executeListStart } from '../../../src/cache/execute/list-batch.ts'
 import { Flag, Op, type Operation } from '../../../src/cache/operation.ts'
 import { slotOf } from '../../../src/model/slot.ts'
-import { ask, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
+import { ask, askBatch, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { CacheCluster, NAMES, numbered } from '../cache-cluster.ts'
 
 const test = suite('stale reads')
@@ -128,12 +127,11 @@ test('a batch reads from a copy that is fresh enough, and stops before a write',
   const { cache, counted } = setting(200)
   const values: string[] = []
   const run = (maxStaleMs: number, codes: readonly Op[]): number =>
-    executeListStart(
+    askBatch(
       cache,
-      codes,
-      (operation, code) => operation.reset(code).setKey(Buffer.from(KEY)),
-      (_, { entry }) => values.push(String(entry?.valueBytes())),
+      codes.map((code) => operationOf(code, KEY)),
       maxStaleMs,
+      (_, { entry }) => values.push(String(entry?.valueBytes())),
     )
   assert.equal([run(0, [Op.Get]), run(199, [Op.Get]), run(200, [Op.Delete])], [0, 0, 0])
   assert.is(run(200, [Op.Get, Op.Get, Op.Delete, Op.Get]), 2)

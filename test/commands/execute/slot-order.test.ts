@@ -4,9 +4,9 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { executeMany } from '../../../src/cache/many-operations.ts'
 import { Op } from '../../../src/cache/operation.ts'
 import { CallKind } from '../../../src/generated/peer.ts'
-import { executeInParallel } from '../../../src/requests/parallel-operations.ts'
 import { CacheCluster } from '../../cache/cache-cluster.ts'
 import { HeldCache, serversOf } from '../../protocols/resp/harness.ts'
 import { localCache } from '../../support/local-cache.ts'
@@ -64,7 +64,7 @@ test('the 4,000 parts of a command on one slot travel in a few calls, and are ex
   const all = cluster()
   const values: (string | undefined)[] = []
   let done = 0
-  executeInParallel(
+  executeMany(
     all.cache('a'),
     all.clock,
     Array.from({ length: 4000 }, () => operationOf(Op.Increment, 'k', '1')),

@@ -1,10 +1,10 @@
 /** Time slices: the work of one client, however large, leaves time for the others. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { executeMany } from '../../../src/cache/many-operations.ts'
 import { Op, Operation } from '../../../src/cache/operation.ts'
 import { SystemClock } from '../../../src/lib/clock.ts'
 import { forEachInSlices } from '../../../src/lib/time-slice.ts'
-import { executeInParallel } from '../../../src/requests/parallel-operations.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { until } from '../../support/until.ts'
 import { type Client, type Running, serversOf } from './harness.ts'
@@ -102,7 +102,7 @@ test('operations are started in slices of 500', () => {
   const operations = Array.from({ length: 1200 }, (_, i) => new Operation().reset(Op.Get).setKey(Buffer.from(`k${i}`)))
   const answered: number[] = []
   let done = 0
-  executeInParallel(
+  executeMany(
     cache,
     clock,
     operations,
@@ -133,7 +133,7 @@ test('slow operations are started in time slices of two milliseconds', () => {
     clock.atMs += 1
     answered.push(index)
   }
-  executeInParallel(cache, clock, operations, each, () => done++)
+  executeMany(cache, clock, operations, each, () => done++)
   for (const total of [2, 4]) {
     assert.equal([answered.length, done], [total, 0])
     clock.waiting.shift()?.()
@@ -146,7 +146,7 @@ test('a small number of operations is executed synchronously', () => {
   const clock = new SteppedClock()
   const operations = Array.from({ length: 500 }, (_, i) => new Operation().reset(Op.Get).setKey(Buffer.from(`k${i}`)))
   let done = 0
-  executeInParallel(
+  executeMany(
     cache,
     clock,
     operations,

@@ -1,10 +1,11 @@
 /** XREAD and XREADGROUP: commands that read several streams, and can wait for entries. */
+
+import { executeMany } from '../../../cache/many-operations.ts'
 import { Operation, type Outcome } from '../../../cache/operation.ts'
 import { GroupCommand, MAX_RESULT_BYTES, refusalOf, StreamCommand, StringReader } from '../../../collections/index.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { CacheError, ERRORS } from '../../../model/errors.ts'
 import { formatStreamId } from '../../../model/stream-id.ts'
-import { executeInParallel } from '../../../requests/parallel-operations.ts'
 import { type Arguments, argumentsOf } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
@@ -146,7 +147,7 @@ const read: AtomicCommand = {
     const words = args.words()
     const open = [...words.keys()].filter((i) => i >= keysAt + streams && (args.is(i, '$') || args.is(i, '+')))
     if (open.length === 0) return done(null, args)
-    executeInParallel(
+    executeMany(
       cache,
       clock,
       open.map((i) => prepareLast(args, i - streams, i)),

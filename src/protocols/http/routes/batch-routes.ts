@@ -5,11 +5,12 @@
  * A batch is not atomic: each key is read or deleted separately, and other clients can write in
  * between.
  */
-import { type OnOutcome, Op, Operation } from '../../../cache/operation.ts'
+
+import { deleteMany, executeMany, readsOf } from '../../../cache/many-operations.ts'
+import type { OnOutcome } from '../../../cache/operation.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'
 import { CacheError } from '../../../model/errors.ts'
 import { CLOSE_BRACE, COLON, COMMA, OPEN_BRACE } from '../../../requests/json-scanner.ts'
-import { deleteInParallel, executeInParallel } from '../../../requests/parallel-operations.ts'
 import type { Exchange } from '../exchange.ts'
 import { MAX_KEYS, readKeys } from '../json/json-pairs.ts'
 import { appendString, appendValue } from '../json/json-text.ts'
@@ -90,31 +91,19 @@ function getPairs({ cache, outputBufferLimitBytes }: RouteParts, exchange: Excha
     appendString(out, key, 0, key.length)
     appendValue(out.u8(COLON), entry)
   }
-  const read = exchange.cache.getListStart(keys, maxStaleMs, append)
-  const operations = keys.slice(read).map((key) => {
-    const operation = new Operation().reset(Op.Get).setKey(key)
-    operation.maxStaleMs = maxStaleMs
-    return operation
+  executeMany(exchange.cache, exchange.context.clock, readsOf(keys, maxStaleMs), append, (error) => {
+    if (error !== null) exchange.fail(error)
+    else if (fits) exchange.send(200, JSON_TYPE, out.u8(CLOSE_BRACE).toBuffer())
+    else
+      exchange.fail(
+        new CacheError('MESSAGE_TOO_LARGE', `the values are over outputBufferLimitBytes (${outputBufferLimitBytes})`),
+      )
   })
-  executeInParallel(
-    exchange.cache,
-    exchange.context.clock,
-    operations,
-    (index, outcome) => append(read + index, outcome),
-    (error) => {
-      if (error !== null) exchange.fail(error)
-      else if (fits) exchange.send(200, JSON_TYPE, out.u8(CLOSE_BRACE).toBuffer())
-      else
-        exchange.fail(
-          new CacheError('MESSAGE_TOO_LARGE', `the values are over outputBufferLimitBytes (${outputBufferLimitBytes})`),
-        )
-    },
-  )
 }
 
 async function deleteKeys(maxKeyBytes: number, exchange: Exchange, body: Buffer): Promise<void> {
   const ack = exchange.parameter(ACK) ?? exchange.cache.ack
   const keys = readKeys(body, maxKeyBytes)
-  const deleted = await deleteInParallel(exchange.cache, exchange.context.clock, keys, ack, exchange)
+  const deleted = await deleteMany(exchange.cache, exchange.context.clock, keys, ack, exchange)
   exchange.send(200, JSON_TYPE, `{"deleted":${deleted}}`)
 }

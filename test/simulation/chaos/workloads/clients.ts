@@ -8,13 +8,13 @@
  * not overwritten before it is read.
  */
 
-import { executeListStart } from '../../../../src/cache/execute/list-batch.ts'
 import { AckMode, type Operation, type Outcome } from '../../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../../src/lib/random.ts'
 import type { CacheError } from '../../../../src/model/errors.ts'
 import { formatVersion } from '../../../../src/model/version.ts'
 import type { Term } from '../../../../src/placement/index.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
+import { askBatch } from '../../../support/operations.ts'
 import { type CheckParts, checkKey } from '../history/check.ts'
 import { COMMANDS, type Command, DEL, type KeyType, LPOP, removalOf, replyOf, SET } from '../history/commands.ts'
 import type { History, KeyHistory, Request, Response } from '../history/history.ts'
@@ -152,9 +152,7 @@ export class Clients {
       const message = { ...plain(key, read, AckMode.Local), maxStaleMs: this.#pick(STALE_LIMITS_MS) }
       const answered = (_: number, outcome: Outcome): void =>
         this.#finish(message, this.#record(message, instance, term), 'ok', 'acknowledged', [responseOf(key, outcome)])
-      const prepare = (operation: Operation, { code, flags, value, valueStart, valueEnd }: Operation): Operation =>
-        Object.assign(operation.reset(code), { flags }).setKey(Buffer.from(name)).setValue(value, valueStart, valueEnd)
-      executeListStart(cache, [read.operation(name, 0)], prepare, answered, message.maxStaleMs)
+      askBatch(cache, [read.operation(name, 0)], message.maxStaleMs, answered)
     }
   }
 

@@ -1,0 +1,247 @@
+/**
+ * Many operations: executes a request for several keys, for all protocols. A long list is started
+ * in time slices, between which other clients are served.
+ */
+import type { Clock } from '../lib/clock.ts'
+import { TimeSlice } from '../lib/time-slice.ts'
+import type { CacheError, Done } from '../model/errors.ts'
+import type { Cache } from './cache.ts'
+import { type AckMode, type OnOutcome, Op, Operation, type Outcome, type Requester, returnsValue } from './operation.ts'
+import { type ResponseRoom, SMALL_RESULT_BYTES, UNKNOWN_BYTES } from './response-room.ts'
+
+/** Limit for the operations in progress, and for those that are started in one event-loop turn. */
+const MAX_IN_PROGRESS = 500
+
+/** The possible answers to "did the failed request change data?", from the mildest to the worst. */
+const TOUCHED = ['no', 'maybe', 'yes'] as const
+
+/** An array of operations, or a list whose operation is valid until the next call of `at`. */
+type Operations = Pick<readonly Operation[], 'length' | 'at'>
+
+export interface Failure {
+  readonly index: number
+  readonly error: CacheError
+}
+
+/** Returns a list with one operation for each item. `prepare` fills the same object for all. */
+export function operationsOf<Item>(
+  items: readonly Item[],
+  prepare: (operation: Operation, item: Item) => void,
+): Operations {
+  const operation = new Operation()
+  const at = (index: number): Operation => {
+    prepare(operation, items[index] as Item)
+    return operation
+  }
+  return { length: items.length, at }
+}
+
+export function readsOf(keys: readonly Buffer[], maxStaleMs: number): Operations {
+  return operationsOf(keys, (operation, key) => {
+    operation.reset(Op.Get).setKey(key).maxStaleMs = maxStaleMs
+  })
+}
+
+/**
+ * Executes operations concurrently, each at its own primary. Operations on one key keep their
+ * order. `done` gets the most serious error, and all failures in the order of their occurrence.
+ *
+ * Once the results exceed `SMALL_RESULT_BYTES`, further operations wait for response memory. Once
+ * an operation has waited for its primary in vain, those that have not begun fail too. Otherwise a
+ * long list would wait for one timeout after the other.
+ */
+export function executeMany(
+  cache: Pick<Cache, 'execute' | 'keepsOrder'>,
+  clock: Clock,
+  operations: Operations,
+  each: OnOutcome,
+  done: (error: CacheError | null, failures: readonly Failure[]) => void,
+): void {
+  /**
+   * By hash of the key: the number of unanswered operations, and `Operation.batch` of the latest.
+   */
+  let unanswered: Map<number, { count: number; batch: number }> | undefined
+  const failures: Failure[] = []
+  let worst: CacheError | null = null
+  let timeout: CacheError | null = null
+  let room: ResponseRoom | null = null
+  let resultBytes = 0
+  const begin = (index: number, onFinish: () => void): boolean => {
+    const isIdle = unanswered === undefined || unanswered.size === 0
+    if (!isIdle && room?.isWaiting === true) return false
+    const operation = operations.at(index) as Operation
+    const { code, key, keyStart, keyEnd } = operation
+    const hasResult = returnsValue(operation)
+    const hasRoom = resultBytes <= SMALL_RESULT_BYTES || room === null || room.take(UNKNOWN_BYTES)
+    let hash = isIdle ? null : hashOf(key, keyStart, keyEnd)
+    const earlier = hash === null ? undefined : unanswered?.get(hash)
+    if (earlier !== undefined) {
+      // Ask with a copy, because `keepsOrder` adds the prefix of the database to the key.
+      const { batch } = earlier
+      if (!hasRoom || !cache.keepsOrder(Object.assign(operation.copy(), { batch }))) return false
+      operation.batch = batch
+    }
+    let isAnswered = false
+    let onKey: typeof earlier
+    const finish: Done<Outcome> = (error, outcome) => {
+      isAnswered = true
+      if (onKey !== undefined && --onKey.count === 0) unanswered?.delete(hash as number)
+      if (error === null) {
+        // `Outcome.length` is the size of the whole value, of which only a GET returns all.
+        if (hasResult) resultBytes += code === Op.Get ? outcome.length : (outcome.entry?.bytes ?? 0)
+        if (resultBytes > SMALL_RESULT_BYTES) room?.collected(resultBytes)
+        each(index, outcome)
+      } else {
+        failures.push({ index, error })
+        if (worse(error, worst)) worst = error
+        if (onKey !== undefined && error.code === 'TRY_AGAIN') timeout = error
+      }
+      onFinish()
+    }
+    if (timeout !== null) finish(timeout, null)
+    else if (hasRoom) cache.execute(operation, finish)
+    else {
+      const copy = operation.copy()
+      room?.wait(UNKNOWN_BYTES, (error) => (error === null ? cache.execute(copy, finish) : finish(error, null)))
+    }
+    // `UserCache` sets the room only when it executes an operation.
+    room ??= operation.room
+    if (isAnswered) return true
+    hash ??= hashOf(key, keyStart, keyEnd)
+    unanswered ??= new Map()
+    onKey = unanswered.getOrInsert(hash, { count: 0, batch: 0 })
+    onKey.count++
+    onKey.batch = operation.batch
+    return true
+  }
+  beginEach(clock, operations.length, begin, () => done(worst, failures))
+}
+
+/** FNV-1a, as a small integer. After a collision, two keys only keep their order needlessly. */
+function hashOf(key: Buffer, start: number, end: number): number {
+  let hash = 0x811c9dc5 | 0
+  for (let at = start; at < end; at++) hash = Math.imul(hash ^ (key[at] as number), 0x01000193)
+  return hash >>> 2
+}
+
+/** Deletes keys concurrently, not atomically. Returns the number of keys that existed. */
+export function deleteMany(
+  cache: Pick<Cache, 'execute' | 'keepsOrder'>,
+  clock: Clock,
+  keys: readonly Buffer[],
+  ack: AckMode,
+  requester: Requester,
+): Promise<number> {
+  const operations = operationsOf(keys, (operation, key) => {
+    operation.reset(Op.Delete).setKey(key).ack = ack
+    operation.requester = requester
+  })
+  let deleted = 0
+  const count: OnOutcome = (_index, { existed }) => {
+    if (existed) deleted++
+  }
+  return new Promise((resolve, reject) =>
+    executeMany(cache, clock, operations, count, (error) => (error === null ? resolve(deleted) : reject(error))),
+  )
+}
+
+/**
+ * Groups the operations by slot, and executes each group as one transaction, independently of the
+ * other groups. `done` gets the most serious error.
+ */
+export function executeBySlot(
+  cache: Cache,
+  clock: Clock,
+  operations: readonly Operation[],
+  each: OnOutcome,
+  done: (error: CacheError | null) => void,
+): void {
+  const groups = [...Map.groupBy(operations.keys(), (index) => operations[index]?.slotIn(cache.database)).values()]
+  const errors: (CacheError | null)[] = groups.map(() => null)
+  const begin = (group: number, onFinish: () => void): boolean => {
+    const indices = groups[group] as number[]
+    const own = indices.map((index) => operations[index] as Operation)
+    const finish = (error: CacheError | null): void => {
+      errors[group] = error
+      onFinish()
+    }
+    if (own.length > 1) {
+      cache.transact(own, (i, outcome) => each(indices[i] as number, outcome), finish)
+    } else {
+      // A lone operation needs no transaction, and `execute` can forward it in a batch with others.
+      cache.execute(own[0] as Operation, (error, outcome) => {
+        if (outcome !== null) each(indices[0] as number, outcome)
+        finish(error)
+      })
+    }
+    return true
+  }
+  beginEach(clock, groups.length, begin, () => done(worstOf(errors)))
+}
+
+/**
+ * Returns the most serious error. An error that says that data was changed ranks above one that
+ * says that data may have been changed, which ranks above all others. In a tie, the first error
+ * wins.
+ */
+export function worstOf(errors: readonly (CacheError | null)[]): CacheError | null {
+  return errors.reduce((worst, error) => (error !== null && worse(error, worst) ? error : worst), null)
+}
+
+/**
+ * Compares two errors by how likely it is that their request has changed data. True if that is more
+ * likely for `error`, or if there is no earlier error to compare it with.
+ */
+function worse(error: CacheError, than: CacheError | null): boolean {
+  return than === null || TOUCHED.indexOf(error.row.touched) > TOUCHED.indexOf(than.row.touched)
+}
+
+/**
+ * Starts `count` tasks by calling `begin` with each index, with at most `MAX_IN_PROGRESS` tasks
+ * unfinished at a time. If `begin` returns false, it is called again with the same index after an
+ * earlier task has finished. Calls `done` when all tasks have finished.
+ */
+export function beginEach(
+  clock: Clock,
+  count: number,
+  begin: (index: number, onFinish: () => void) => boolean,
+  done: () => void,
+): void {
+  let open = 0
+  let next = 0
+  let starting = false
+  let yielded = false
+  let finished = false
+  const slice = new TimeSlice(clock)
+  const onFinish = (): void => {
+    open--
+    if (!starting && !yielded) start()
+  }
+  const start = (): void => {
+    starting = true
+    slice.begin()
+    const sliceEnd = next + MAX_IN_PROGRESS
+    while (next < count && open < MAX_IN_PROGRESS) {
+      if (next === sliceEnd || (next > 0 && slice.overNow())) {
+        yielded = true
+        clock.soon(goOn)
+        break
+      }
+      open++
+      if (!begin(next, onFinish)) {
+        open--
+        break
+      }
+      next++
+    }
+    starting = false
+    if (finished || next < count || open > 0) return
+    finished = true
+    done()
+  }
+  const goOn = (): void => {
+    yielded = false
+    start()
+  }
+  start()
+}
