@@ -435,7 +435,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'stampAt(token.ms, entry, this.#store.rules.highest, replaced)',
       },
     ],
-    seed: 30,
+    seed: 2,
   },
   'watch-without-prefix-rules': {
     consequence: 'clients that watch keys keep their copies after an invalidation by prefix',
