@@ -4,6 +4,7 @@
  * are returned as JSON. The RESP server checks keys itself, because its commands have several keys.
  */
 
+import assert from 'node:assert/strict'
 import type { AccessControl, User } from '../access/index.ts'
 import type {
   Cache,
@@ -276,6 +277,8 @@ class Delivery {
     } catch (fault) {
       this.#barrier.fail(fault)
     }
+    // An instance that entered the pool twice would give one client the value of another.
+    assert(this.#done !== NOBODY, 'an operation was answered twice')
     this.#done = NOBODY
     this.#barrier = NO_BARRIER
     if (Delivery.#idle.length < MAX_IDLE_DELIVERIES) Delivery.#idle.push(this)

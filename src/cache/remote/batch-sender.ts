@@ -412,7 +412,7 @@ export class BatchSender {
       return
     }
     const batch = this.#open(name, 'plain', deadlineMs)
-    for (const { operation, done } of queue) {
+    for (const { operation, done } of queue.splice(0)) {
       operation.timing?.forward(name)
       operation.batch = batch.count === 0 ? 0 : batch.number
       if (operation.ack !== AckMode.Local) batch.kind = 'acknowledged'

@@ -6,6 +6,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ClusterCache } from '../../../src/cache/cluster-cache.ts'
 import { AckMode, Condition, ExpiryMode, Flag, Op, type Operation } from '../../../src/cache/operation.ts'
+import { HALF_CLOSE_MS } from '../../../src/cache/options.ts'
 import { ResponseStatus } from '../../../src/cache/remote/operation-messages.ts'
 import { CallKind } from '../../../src/generated/peer.ts'
 import { ByteReader, MalformedError } from '../../../src/lib/bytes.ts'
@@ -326,6 +327,25 @@ test('a request for a slot with a doubtful primary is sent alone, and waits ther
   served.routesChanged()
   clock.advance(10)
   assert.equal(states([doubted]), ['done'])
+})
+
+test('a request that waits behind two retries is sent once, also if both fail in one turn', () => {
+  const { b, cache, clock } = three()
+  const serve = b.handlers.get(CallKind.BATCH)
+  b.handle(CallKind.BATCH, (from, body, respond) =>
+    serve?.(from, body, (response) => {
+      const copy = Buffer.from(response)
+      clock.after(HALF_CLOSE_MS, () => respond?.(copy))
+    }),
+  )
+  b.routes.set(SLOT, null)
+  const first = setOf('k', '1', { requester: { gone: true } })
+  const asked = [first, setOf('{k}2', '2', { requester: { gone: true } })].map((operation) => ask(cache, operation))
+  asked.push(ask(cache, setOf('k', '3', { batch: first.batch })))
+  clock.advance(10)
+  b.routes.set(SLOT, 'here')
+  clock.advance(3 * HALF_CLOSE_MS)
+  assert.equal([asked.map(({ times }) => times), b.written.length], [[1, 1, 1], 1])
 })
 
 test('after a lost response, only requests that may be executed twice are repeated', () => {
