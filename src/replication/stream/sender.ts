@@ -175,6 +175,8 @@ export class ReplicationSender {
   readonly #waiting: Waiting[] = []
   /** The callers that wait for an acknowledgement, in ascending order of their sequence numbers. */
   readonly #ackWaiters = new Set<AckWaiter>()
+  /** The waiters that have failed, and are told so at the end of this turn. */
+  readonly #rejected = new Set<AckWaiter>()
   /**
    * The keys, as latin1 strings, whose complete value has been sent to the replica while it was not
    * in sync. The replica has these values now, so later writes to these keys can be sent as deltas.
@@ -526,7 +528,7 @@ export class ReplicationSender {
       const waiter = { sequence, slot, done }
       this.#ackWaiters.add(waiter)
       this.#askForAck()
-      return () => this.#ackWaiters.delete(waiter)
+      return () => this.#ackWaiters.delete(waiter) || this.#rejected.delete(waiter)
     }
     return () => {}
   }
@@ -753,10 +755,20 @@ export class ReplicationSender {
     this.#reject('void', ({ slot }) => slot !== ALL_SLOTS && lost.has(slot))
   }
 
+  /**
+   * Fails the chosen waiters. Their callbacks are deferred, because they can start further writes,
+   * and this method can run in the middle of one.
+   */
   #reject(arrival: Arrival, chosen: (waiter: AckWaiter) => boolean = () => true): void {
     const rejected = [...this.#ackWaiters].filter(chosen)
-    for (const waiter of rejected) this.#ackWaiters.delete(waiter)
-    for (const { done } of rejected) done(arrival)
+    if (rejected.length === 0) return
+    for (const waiter of rejected) {
+      this.#ackWaiters.delete(waiter)
+      this.#rejected.add(waiter)
+    }
+    this.#clock.soon(() => {
+      for (const waiter of rejected) if (this.#rejected.delete(waiter)) waiter.done(arrival)
+    })
   }
 
   #onStatus(sequence: number, { complete, otherPrimary }: ReplicaStatus): void {

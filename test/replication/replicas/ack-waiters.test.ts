@@ -330,6 +330,7 @@ test('when the last replica leaves, the waiters fail immediately', () => {
   const one = primary.await(false)
   const all = primary.await(true)
   for (const { sender } of primary.replicas) sender.close()
+  primary.clock.advance(0)
   assert.equal([one.results, all.results], [[false], [false]])
   assert.equal(
     [primary.await(false).results, primary.await(true).results],
@@ -348,6 +349,7 @@ test('if the stream of a replica is reset, `all` fails, and another replica can 
   const all = primary.await(true)
   far.fallBehind()
   assert.is(far.sender.state(SLOT), ReplicaState.NotReplicated)
+  primary.clock.advance(0)
   assert.equal([one.results, all.results], [[], [false]])
   near.release()
   primary.clock.advance(10)

@@ -439,6 +439,21 @@ test('a new epoch is a gap, except for a new receiver, and an old epoch is ignor
   assert.equal(recorder.events.splice(0), ['gap'])
 })
 
+test('a wait does not fail in the middle of another write, because its caller may write again', () => {
+  const session = connected()
+  session.disconnect()
+  session.write('waits')
+  const arrivals: string[] = []
+  session.sender.onAllAcknowledged((arrival) => arrivals.push(arrival))
+  const cancel = session.sender.onAllAcknowledged(() => arrivals.push('cancelled'))
+  const value = 'v'.repeat(MIB)
+  while (session.resets === 0) session.write('large', value)
+  assert.equal(arrivals, [])
+  cancel()
+  session.clock.advance(0)
+  assert.equal(arrivals, ['void'])
+})
+
 test('a backlog over the limit is dropped, and the replica sees a gap before the later entries', () => {
   const session = connected()
   bringTo(session.sender, 5, ReplicaState.InSync)
