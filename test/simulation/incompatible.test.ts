@@ -41,7 +41,7 @@ test('a member beside an incompatible release starts no cache and names backup a
   restart(run, 'jackdaw-2')
   const { node } = run.instance('jackdaw-2')
   assert.is(node.ready().ok, false)
-  assert.match(node.ready().reason, /incompatible release.*backup and restore \(docs\/guides\/backup\.md\)/)
+  assert.match(node.ready().reason, /incompatible release.*backup and restore \(docs\/guides\/upgrade\.md\)/)
   assert.is(node.stats().replication.primarySlots, 0)
   for (const name of ['jackdaw-0', 'jackdaw-1']) {
     const other = run.instance(name).node

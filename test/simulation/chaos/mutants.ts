@@ -340,7 +340,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: '',
       },
     ],
-    seed: 34,
+    seed: 58,
   },
   'majority-lease-ignored': {
     consequence: 'with partition=refuse, a member that is cut off writes on while its successor does',
