@@ -24,6 +24,8 @@ export type Change = Partial<
     | 'expiry'
     | 'expiryMs'
     | 'ack'
+    | 'batch'
+    | 'requester'
     | 'maxStaleMs'
     | 'kind'
     | 'offset'
