@@ -153,7 +153,9 @@ export class Scripts {
       if (values !== null) run.status = 'acknowledged'
       else if (UNWRITTEN.test(reply)) run.status = 'refused'
       if (!this.#plan.strict.flawless) return
-      const isFull = reply.startsWith('-OOM') && mayRefuse(this.#plan, 'OUT_OF_MEMORY')
+      const isFull =
+        (reply.startsWith('-OOM') && mayRefuse(this.#plan, 'OUT_OF_MEMORY')) ||
+        (reply.startsWith('-NOTCONFIRMED') && group.some((key) => this.#parts.exemptions.ofConfirmation(key, span)))
       if (values === null && !isFull && !(reply.startsWith('-NOREPLICAS') && this.#loop.isAlone))
         this.#parts.verdict.broken('planned changes lose nothing', `run ${number} on ${group}: ${reply}`)
       const isEvicted = (key: string): boolean => this.#parts.exemptions.ofEviction(key, { fromMs: 0, toMs: span.toMs })
