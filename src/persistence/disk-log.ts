@@ -14,8 +14,8 @@
  * If the disk fails, or is slower than the changes for too long, the log drops the unwritten
  * changes and begins again with a new snapshot. The cache serves from memory meanwhile. Until the
  * snapshot is complete, the files have a gap. An empty marker file records the gap, so that a
- * restart does not load outdated values. With `always`, no marker is needed, because no write is
- * acknowledged after a gap.
+ * restart knows that values may be outdated. With `always`, no marker is needed, because no write
+ * is acknowledged after a gap.
  */
 
 import { AssertionError } from 'node:assert'
@@ -63,6 +63,7 @@ const MIN_REWRITE_BYTES = 64 * 1024 * 1024
 const LOG_SHARE = 3 / 4
 /** Backpressure: old copies are put back only while fewer bytes than this wait for the disk. */
 const BEHIND_BYTES = 4 * 1024 * 1024
+/** The shortest time between two attempts to recover from a failure with a snapshot. */
 const RETRY_MS = 10_000
 const TOO_SLOW = 'the disk is slower than the changes'
 const NO_LOG = 'the log that belongs to the snapshot has failed'
@@ -175,8 +176,9 @@ export class DiskLog implements StoreLog {
   #snapshot: Snapshot | null = null
   /** The callback of a pending `syncAll`, which waits for the disk operation in progress to end. */
   #allSynced: DiskDone | null = null
-  /** When to try again after a failure, by `Clock.now`. */
-  #retryMs: number | null = null
+  #needsRetry = false
+  /** When the last attempt to recover from a failure began, by `Clock.now`. */
+  #retriedMs = Number.NEGATIVE_INFINITY
   #logBytes = 0
   #snapshotBytes = 0
   #snapshotMs = 0
@@ -479,7 +481,7 @@ export class DiskLog implements StoreLog {
     this.#hasUnsyncedBytes = true
     if (this.#parts.sync === 'no') this.#unsyncedSinceMs = null
     const isLarge = this.#logBytes > Math.max(MIN_REWRITE_BYTES, this.#snapshotBytes * LOG_SHARE)
-    if (isLarge && this.#retryMs === null) this.rewrite()
+    if (isLarge && !this.#needsRetry) this.rewrite()
   }
 
   /** Syncs what was written to the current log. */
@@ -565,7 +567,7 @@ export class DiskLog implements StoreLog {
     this.#number = number
     this.#logBytes = 0
     this.#collects = true
-    this.#retryMs = null
+    this.#needsRetry = false
     const { changes } = this
     const snapshot: Snapshot = new Snapshot(this.#parts, this, `snapshot-${number}`, (error) => {
       this.#snapshot = null
@@ -620,7 +622,7 @@ export class DiskLog implements StoreLog {
   #retryLater(error: Error, message: string): void {
     this.#failuresTotal++
     this.#parts.logger.error({ error: error.message }, message)
-    this.#retryMs = this.#parts.clock.now() + RETRY_MS
+    this.#needsRetry = true
   }
 
   #noteGap(): void {
@@ -644,7 +646,7 @@ export class DiskLog implements StoreLog {
     if (this.#closing !== null || this.#isClosed) return
     this.#markGap()
     this.#folder.measure()
-    if (this.#retryMs !== null && clock.now() >= this.#retryMs) this.rewrite()
+    if (this.#needsRetry && clock.now() - this.#retriedMs >= RETRY_MS && this.rewrite()) this.#retriedMs = clock.now()
     const isDue = sync === 'everysec' && this.#unsyncedSinceMs !== null && this.#syncs === 0
     if (isDue && this.#file !== null) this.#sync(this.#file)
     clock.after(SYNC_MS, () => this.#tick())

@@ -29,6 +29,12 @@ export interface PersistenceParts {
   readonly checkCopies: (record: Buffer) => void
 }
 
+export interface PersistenceOptions {
+  readonly sync: SyncMode
+  /** Whether a start loads the entries that lost changes may have replaced. See `recovery.ts`. */
+  readonly loadsOutdated: boolean
+}
+
 export class Persistence {
   readonly #log: DiskLog
   readonly #lock: FolderLock
@@ -46,7 +52,7 @@ export class Persistence {
   static async open(
     path: string,
     owner: Owner,
-    sync: SyncMode,
+    { loadsOutdated, sync }: PersistenceOptions,
     { background, checkCopies, clock, logger, store }: PersistenceParts,
   ): Promise<Persistence> {
     await mkdir(path, { recursive: true })
@@ -58,10 +64,10 @@ export class Persistence {
     }
     const startedMs = clock.now()
     try {
-      const recovered = await new Recovery(store, clock).run(disk, owner)
+      const recovered = await new Recovery(store, clock, loadsOutdated).run(disk, owner)
       if (isLost) throw new Error(`another process has taken the data directory ${path}`)
       for (const record of recovered.copies) refuseMalformed('a record of copies', () => checkCopies(record))
-      reportLosses(recovered, logger)
+      reportLosses(recovered, loadsOutdated, logger)
       const { records } = recovered
       logger.info({ records, ms: Math.round(clock.now() - startedMs), dataDir: path }, 'data loaded from disk')
       const log = new DiskLog({ background, clock, disk, logger, owner, store, sync, recovered })
@@ -94,9 +100,10 @@ export class Persistence {
   }
 }
 
-function reportLosses({ damaged, hadGap, kept, evicted }: Recovered, logger: Logger): void {
+function reportLosses({ damaged, hadGap, kept, evicted }: Recovered, loadsOutdated: boolean, logger: Logger): void {
   for (const [file, bytes] of damaged) logger.warn({ file, bytes }, 'skipped data that was cut off or damaged')
-  if (hadGap) logger.error({}, 'changes are missing on disk: the entries before them may be outdated and were left out')
+  const fate = loadsOutdated ? 'are used only if no complete copy remains' : 'were left out'
+  if (hadGap) logger.error({}, `changes are missing on disk: the entries before them may be outdated, and ${fate}`)
   if (kept.size > 0) logger.warn({ files: [...kept] }, `files that were not loaded completely get the ending ${KEPT}`)
   if (evicted > 0) logger.warn({ evicted }, 'entries on disk did not fit into maxMemoryBytes, and were evicted')
 }

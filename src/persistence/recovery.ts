@@ -8,7 +8,9 @@
  *
  * Changes can be missing in the middle of the files, because a part of a log is damaged or because
  * a failed disk has left a gap. The missing changes may have replaced or deleted any earlier entry,
- * so recovery loads only what follows them.
+ * so a cache loads only what follows them. With `partition=refuse`, an older value is better than
+ * none, and everything is loaded. In both cases the copies count as incomplete, so that a complete
+ * copy on another member is preferred.
  *
  * The store keeps its memory limit and evicts by its policy. If it runs out of memory, the cause
  * may be entries that a later record would remove. So the files are read again for fewer slots at a
@@ -108,10 +110,7 @@ export interface Recovered {
   readonly records: number
   /** Number of entries that were evicted to make room for others. */
   readonly evicted: number
-  /**
-   * Whether the files had a gap, where changes were missing. Entries from before the gap were not
-   * loaded.
-   */
+  /** Whether the files had a gap, where changes were missing. */
   readonly hadGap: boolean
   /**
    * The files that were not loaded completely. When the next snapshot replaces them, they must be
@@ -152,6 +151,7 @@ type Steps<T> = Generator<(done: () => void) => void, T>
 export class Recovery {
   readonly #store: RecoveredStore
   readonly #clock: Clock
+  readonly #loadsOutdated: boolean
   readonly #entry = new Entry()
   /**
    * The decoded entries of consecutive records. Their keys are looked up as a batch, so that the
@@ -205,9 +205,11 @@ export class Recovery {
   #isInLog = false
   #records = 0
 
-  constructor(store: RecoveredStore, clock: Clock) {
+  /** `loadsOutdated`: whether the entries from before a gap are loaded too. */
+  constructor(store: RecoveredStore, clock: Clock, loadsOutdated: boolean = false) {
     this.#store = store
     this.#clock = clock
+    this.#loadsOutdated = loadsOutdated
   }
 
   async run(disk: Disk, owner: Owner): Promise<Recovered> {
@@ -235,14 +237,15 @@ export class Recovery {
       )
       checkHeader(this.#buffer.subarray(0, length), file, owner)
     }
-    const current = files.slice(outdated.length).map((name) => [name, sizes.get(name) as number] as const)
+    const omitted = this.#loadsOutdated ? [] : outdated
+    const current = files.slice(omitted.length).map((name) => [name, sizes.get(name) as number] as const)
     yield* this.#load(() => this.#readFiles(disk, new Map(current), owner))
     if (this.#isDamaged && this.#records === 0) throw notUnderstood(`no record of ${files.join(' and ')} can be read`)
     return {
       records: this.#records,
       evicted: this.#store.stats().evictedTotal,
       hadGap: this.#hadGap || outdated.length > 0,
-      kept: new Set(this.#isDamaged ? files : outdated),
+      kept: new Set(this.#isDamaged ? files : omitted),
       lastNumber: Math.max(0, ...names.map(anyNumberOf)),
       damaged: this.#damaged,
       copies: this.#copies,
@@ -447,7 +450,7 @@ export class Recovery {
 
   /**
    * Handles damage in a file. Damage in a snapshot only loses some entries. A damaged part of a log
-   * may have changed or deleted any entry loaded so far, so all those entries are dropped.
+   * may have changed or deleted any entry loaded so far, so all those entries are outdated.
    */
   #noteDamage(file: string): void {
     this.#hasSkipped = false
@@ -455,7 +458,7 @@ export class Recovery {
     if (file.startsWith('snapshot')) return
     this.#hadGap = true
     this.#holds.forgetOpen()
-    this.#dropSlots()
+    if (!this.#loadsOutdated) this.#dropSlots()
   }
 
   #readRecords(reader: ByteReader): void {

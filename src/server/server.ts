@@ -391,14 +391,15 @@ async function openSockets(options: Options, { clock, random, logger }: ServerPa
 
 async function openPersistence(
   path: string,
-  { clusterId, discovery, name, persistSync, unshardedDatabases }: Options,
+  { clusterId, discovery, name, partition, persistSync, unshardedDatabases }: Options,
   node: Node,
   { clock, logger }: ServerParts,
 ): Promise<Persistence> {
   const runsAlone = discovery === 'none'
   const owner = { clusterId, name, unshardedDatabases: databaseBits(unshardedDatabases), runsAlone }
   const parts = { background: node.background, checkCopies, clock, logger, store: node.store }
-  const persistence = await Persistence.open(path, owner, persistSync, parts).catch((error: Error) => {
+  const options = { sync: persistSync, loadsOutdated: partition === 'refuse' }
+  const persistence = await Persistence.open(path, owner, options, parts).catch((error: Error) => {
     throw 'syscall' in error ? unusable(path, error) : error
   })
   await warnOfRedisFiles(path, logger)

@@ -47,7 +47,8 @@ for (const [what, name, bytes, sentence] of CASES) {
     writeFileSync(join(folder.path, name), bytes)
     const clock = new FakeClock()
     const parts = { background: new Background(clock), checkCopies, clock, logger: SILENT, store: storeOf() }
-    const refusal = await Persistence.open(folder.path, OWNER, 'everysec', parts).then(() => 'opened', String)
+    const options = { sync: 'everysec', loadsOutdated: false } as const
+    const refusal = await Persistence.open(folder.path, OWNER, options, parts).then(() => 'opened', String)
     assert.match(refusal, sentence)
     assert.match(refusal, 'backup and restore')
     assert.equal(readdirSync(folder.path), [name])

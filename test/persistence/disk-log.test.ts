@@ -227,8 +227,8 @@ test('after a full disk, a snapshot has what was not written', async () => {
   clock.advance(100)
   process.disk.capacityBytes = process.disk.usedBytes
   process.write('a', 'v', 1)
-  clock.advance(1000)
-  assert.is(process.log.stats().failuresTotal, 1)
+  clock.advance(9000)
+  assert.is(process.log.stats().failuresTotal, 2, 'the write and one retry')
   process.write('b', 'v', 2)
   process.disk.capacityBytes = 2 ** 40
   clock.advance(12_000)

@@ -8,6 +8,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SLOT_COUNT } from '../../src/model/slot.ts'
 import type { NodeOptions } from '../../src/node/node.ts'
+import type { FakeDisk } from '../persistence/fake-disk.ts'
 import type { Instance } from '../support/cluster.ts'
 import type { Disks } from '../support/disks.ts'
 import { deleteOf } from '../support/operations.ts'
@@ -279,6 +280,44 @@ test('a rolling update can raise the number of copies', () => {
     scene.start(name, { replicas: 2 })
     scene.untilReady()
   }
+  assertNothingLost(scene)
+})
+
+/** Changes the keys while the logs of the named members fail. Then all members crash. */
+function crashAfterGap(scene: Scene, ...names: string[]): void {
+  for (const name of names) {
+    const disk = (scene.watcher as Disks).volumes.get(name) as FakeDisk
+    disk.fault = (_number, call) => (call.startsWith('write') ? new Error('EIO: i/o error') : 0)
+  }
+  change(scene)
+  scene.clock.advance(SYNCED_MS)
+  for (const { name } of scene.members) scene.kill(name)
+}
+
+for (const names of [[A], [A, B, C]]) {
+  for (const [partition, found] of [
+    ['serve', 'missing'],
+    ['refuse', 'old'],
+  ] as const) {
+    test(`after a gap in the logs of ${names}, keys are ${found} (${partition})`, () => {
+      const scene = filled({ partition }, names.length)
+      crashAfterGap(scene, ...names)
+      start(scene, ...names)
+      scene.untilAgreed()
+      assert.equal(scene.read(scene.instance(A), [...KEPT, ...CHANGED]), [found])
+      if (partition === 'refuse') assert.is(scene.total('slotsLostTotal'), SLOT_COUNT)
+      scene.close()
+    })
+  }
+}
+
+test('a store whose logs have gaps waits for the member with a complete one', () => {
+  const scene = filled({ partition: 'refuse', replicas: 2 })
+  crashAfterGap(scene, A, B)
+  start(scene, A, B)
+  scene.clock.advance(WAITED_MS)
+  assert.not(hasOldValues(scene))
+  start(scene, C)
   assertNothingLost(scene)
 })
 

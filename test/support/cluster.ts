@@ -74,6 +74,7 @@ export interface Instance {
   readonly uid: string
   readonly clock: HostClock
   readonly node: Node
+  readonly partition: NodeOptions['partition']
   /** Whether its listeners are open. */
   accepting: boolean
 }
@@ -138,6 +139,7 @@ export class Cluster {
     const machine = this.network.host(host, clock)
     const random = new SeededRandom(this.#options.seed * 1000 + number)
     const logger = this.#options.verbose === true ? this.#printing(name) : (this.#options.logger ?? SILENT)
+    const partition = this.#options.node?.partition ?? 'serve'
     const node = new code.Node(
       {
         name,
@@ -151,7 +153,7 @@ export class Cluster {
         evictionPolicy: 'allkeys-lhd',
         limits: { maxKeyBytes: 1024, maxValueBytes: 1024 * 1024 },
         forwardTimeoutMs: 5000,
-        partition: 'serve',
+        partition,
         startWaitMs: 30_000,
         maxAbsenceMs: 600_000,
         usesKubernetes: true,
@@ -185,7 +187,7 @@ export class Cluster {
         scaledUpAgain: () => this.#restart(instance),
       },
     )
-    const instance: Instance = { name, host, uid, clock, node, accepting: true }
+    const instance: Instance = { name, host, uid, clock, node, partition, accepting: true }
     this.instances.set(name, instance)
     this.platform.create(name, uid, `${host}:${GOSSIP_PORT}`)
     this.watcher?.started(instance)

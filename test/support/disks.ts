@@ -46,7 +46,8 @@ export class Disks {
   }
 
   recover(instance: Instance, disk: FakeDisk): Recovered {
-    const steps = new Recovery(instance.node.store, instance.clock).steps(disk, ownerOf(instance))
+    const { clock, node, partition } = instance
+    const steps = new Recovery(node.store, clock, partition === 'refuse').steps(disk, ownerOf(instance))
     let step = steps.next()
     for (; !step.done; step = steps.next()) step.value(() => {})
     return step.value
