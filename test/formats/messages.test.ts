@@ -1,6 +1,7 @@
 /**
  * The bytes of messages and the numbers of calls, fields and codes equal the committed ones. After
- * a deliberate change, run `npm run formats` and read the diff.
+ * a deliberate change, run `npm run formats` and read the diff. What a release has frozen must not
+ * change, because its members run beside newer ones during a rolling update.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -36,6 +37,12 @@ for (const [name, hex] of fixtures)
 
 test('calls, fields and codes keep their numbers', () => {
   assert.fixture(numbers(), read('numbers.txt'))
+})
+
+test('the messages and numbers of version 0.3.0 are unchanged', () => {
+  const current = new Set([...fixtures.map(([name, hex]) => `${name} = ${hex}`), ...numbers().split('\n')])
+  const released = new Set(read('0.3.0.txt').split('\n'))
+  assert.equal([...released.difference(current)], [])
 })
 
 test.run()

@@ -1,6 +1,6 @@
 /**
  * `npm run formats`: rewrites the fixtures of the current formats, after a deliberate change. The
- * directories of released versions are never rewritten.
+ * fixtures of released versions are never rewritten.
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
