@@ -12,10 +12,10 @@
  * none, and everything is loaded. In both cases the copies count as incomplete, so that a complete
  * copy on another member is preferred.
  *
- * The store keeps its memory limit and evicts by its policy. If it runs out of memory, the cause
- * may be entries that a later record would remove. So the files are read again for fewer slots at a
- * time. If that does not help either, the recovery fails, because the next snapshot would lose the
- * missing entries for good.
+ * The store gets some spare memory while it loads, and evicts by its policy beyond that. If it runs
+ * out of memory, the cause may be entries that a later record would remove. So the files are read
+ * again for fewer slots at a time. If that does not help either, the recovery fails, because the
+ * next snapshot would lose the missing entries for good.
  *
  * To free memory, the store removes expired entries first, but a later delta may have extended the
  * expiry of such an entry. If a delta then finds no entry, the files are read again, and expiry is
@@ -75,11 +75,11 @@ const MAX_BATCH_BYTES = 128 * 1024 * 1024
 const MAX_HEADER_BYTES = 1024
 const READ_BYTES = 1024 * 1024
 /**
- * If the store refuses entries during recovery, its memory limit is temporarily raised by this
- * share. The data of a full store needs this margin for two reasons: the store may have used some
- * of the memory that is normally kept free, and rebuilt indexes can take more memory.
+ * The memory limit is raised by this share during recovery. The data of a full store needs the
+ * margin, because rebuilt indexes can take more memory, and because a store with less free memory
+ * (`ROOMY_SHARE`) evicts entries to join free blocks.
  */
-const SPARE_SHARE = 1 / 32
+const SPARE_SHARE = 1 / 16
 const MIN_SPARE_BYTES = 1024 * 1024
 /**
  * If the entries on disk do not fit into memory, recovery rereads the files and loads fewer slots
@@ -181,8 +181,8 @@ export class Recovery {
   #isDamaged = false
   #hadGap = false
   #isFull = false
-  /** The memory limit of the process that wrote the snapshot. */
-  #earlierMaxBytes = 0
+  /** The memory limit without the spare memory. `null` if the store is in use, and gets none. */
+  #maxBytes: number | null = null
   #featureLevel = 0
   #nowMs = 0
   /**
@@ -289,12 +289,13 @@ export class Recovery {
 
   /**
    * Calls `readFiles` until all slots are loaded. Usually one pass over the files is enough. If the
-   * store runs out of memory, the pass is repeated with a raised memory limit. If that is not
-   * enough, each further pass loads only some of the slots.
+   * store runs out of memory, the pass is repeated with spare memory. If the store has that
+   * already, each further pass loads only some of the slots.
    */
   *#load(readFiles: () => Steps<void>): Steps<void> {
     const store = this.#store
     const { maxBytes } = store.stats()
+    this.#maxBytes = maxBytes
     let slots = SLOT_COUNT
     let usesLogTime = false
     while (this.#firstSlot < SLOT_COUNT) {
@@ -322,20 +323,18 @@ export class Recovery {
       if (slots === MIN_SLOTS) throw tooLarge(maxBytes, this.#firstSlot)
       this.#dropSlots()
       if (store.stats().maxBytes > maxBytes) slots /= 2
-      else store.setMaxMemory(maxBytes + this.#spareBytes(maxBytes))
+      else store.setMaxMemory(withSpare(maxBytes))
     }
     store.setMaxMemory(maxBytes)
   }
 
   /**
-   * Returns by how many bytes recovery may exceed the memory limit. The previous process may have
-   * exceeded the limit by `MAX_OVERDRAFT_BYTES` to complete a transaction. The result includes that
-   * amount, so that all data of that process fits again. It does not include that amount if the
-   * memory limit has been lowered since.
+   * Makes sure that all data of the previous process fits again, unless the limit has been lowered
+   * since. A transaction or a burst of writes may have exceeded the limit by `MAX_OVERDRAFT_BYTES`.
    */
-  #spareBytes(maxBytes: number): number {
-    const overdraftBytes = maxBytes >= this.#earlierMaxBytes ? MAX_OVERDRAFT_BYTES : 0
-    return Math.max(MIN_SPARE_BYTES, maxBytes * SPARE_SHARE) + overdraftBytes
+  #noteEarlierLimit(earlierBytes: number): void {
+    if (this.#maxBytes !== null && this.#maxBytes >= earlierBytes)
+      this.#store.setMaxMemory(withSpare(this.#maxBytes) + MAX_OVERDRAFT_BYTES)
   }
 
   *#readFiles(disk: Disk, sizes: FileSizes, owner: Owner): Steps<void> {
@@ -480,7 +479,7 @@ export class Recovery {
       else if (type === RECORD_HOLDS_ABANDONED) this.#holds.abandonOpen()
       else if (type === RECORD_TAG_RULES) store.invalidateTags(decodeTagRules(reader), this.#nowMs)
       else if (type === RECORD_FEATURE_LEVEL) this.#featureLevel = reader.u8()
-      else if (type === RECORD_MEMORY_LIMIT) this.#earlierMaxBytes = reader.u48()
+      else if (type === RECORD_MEMORY_LIMIT) this.#noteEarlierLimit(reader.u48())
       else throw new MalformedError(`there is no record of type ${type}`)
     }
     this.#applyEntries()
@@ -593,6 +592,10 @@ export function refuseMalformed(what: string, read: () => void): void {
 function skipOldCopies(reader: ByteReader): void {
   reader.u8()
   reader.block()
+}
+
+function withSpare(maxBytes: number): number {
+  return maxBytes + Math.max(MIN_SPARE_BYTES, maxBytes * SPARE_SHARE)
 }
 
 function tooLarge(maxBytes: number, loadedSlots: number): Error {
