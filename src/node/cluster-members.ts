@@ -190,6 +190,10 @@ export class ClusterMembers implements Members {
     return this.#ring.isUnwanted(name)
   }
 
+  hasSuccessor(): boolean {
+    return this.isScaledDown(this.#options.name) && this.#snapshot.wanted.length > 0
+  }
+
   isGone(name: string, generation: number): boolean {
     if (generation === NO_GENERATION) return true
     const self = this.#membership.self()

@@ -74,8 +74,10 @@ export class Lifecycle {
    * Whether this member has transferred all its slots, or no member is left that could take them.
    */
   isDrained(): boolean {
-    const { table } = this.#context
+    const { members, table } = this.#context
     if (table.primaries + table.migrating === 0 && !this.#parts.conflicts.isPending()) return true
+    // This member will not return with its slots, so it waits for a pod that is being replaced.
+    if (members.hasSuccessor()) return false
     const [self, view] = [this.#context.self().name, this.#context.view()]
     // Members that are stopping or stopped accept no slots, so there is no point in waiting for
     // them. A crashed member is waited for, because it may restart in time to take slots.

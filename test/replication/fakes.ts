@@ -65,6 +65,7 @@ export const ALL_LIVE: Members = {
   fewestReplicas: () => 1,
   forgetSilentMajority: () => {},
   isScaledDown: () => false,
+  hasSuccessor: () => false,
   isAlone: () => false,
   isStandalone: () => false,
   voters: () => ({ mayRun: new Map(), isLoaded: true }),

@@ -44,6 +44,8 @@ export interface Members {
   fewestReplicas(): number
   /** Whether Kubernetes has removed the member in a scale-down. */
   isScaledDown(name: string): boolean
+  /** Whether a scale-down removes this member and leaves other pods, even ones that do not run. */
+  hasSuccessor(): boolean
   /** Whether this member runs alone. It may still meet a cluster, or the volumes of one. */
   isAlone(): boolean
   /**
