@@ -77,7 +77,7 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
 
   // A cache waits neither for ever nor for scaled-down pods. So after a stop of all members, any
   // absent one may have started earlier and gone on alone.
-  const excludesEarlyStart = isStore || witnesses.some(({ since }) => since === 'running' || since === 'crashed')
+  const excludesEarlyStart = isStore || wasWatched || witnesses.every(({ since }) => since === 'crashed')
 
   const isProven = hasAllWrites && excludesMajority && excludesRemnant && excludesEarlyStart
   const awaited = isProven ? [] : [...new Set([...set.members, ...absent])].filter(mayReturn)

@@ -131,7 +131,11 @@ export class InSyncSets {
     // start.
     const isLast = store.log !== null && view().areAllLeaving
     const endOf: RangeEnd = (from, to) => this.#rangeEnd(from, this.#replicas.rangeEnd(from, to))
+    // A single member without any write may have a new volume beside those of a stopped cluster. A
+    // recorded set would let it start without waiting for them.
+    const isUnused = view().size === 1 && store.highestStamp.ms === 0
     for (const [term, slots] of table.primariesByTerm()) {
+      if (isUnused && !term.hasQuorum) continue
       const groups = new Map<string, { set: InSyncSet; replicas: ReplicationSender[]; slots: SlotSet }>()
       forEachRange(slots, endOf, (from, to) => {
         const last = this.#latest(from)
