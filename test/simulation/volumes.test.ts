@@ -175,6 +175,17 @@ for (const partition of ['serve', 'refuse'] as const) {
     assertNothingLost(scene)
   })
 
+  scenario('a scale-down waits for the remaining pod if it is being replaced', (scene) => {
+    scene.stopInOrder(A)
+    change(scene)
+    scene.platform.scale(1)
+    scene.clock.advance(100)
+    scene.clock.after(10_000, () => start(scene, A))
+    scene.stopInOrder(B, C)
+    scene.clock.advance(10_000)
+    assertNothingLost(scene)
+  })
+
   scenario('the volume of one member of three is not served', (scene) => {
     scene.kill(A)
     scene.clock.advance(5000)
@@ -201,6 +212,42 @@ test('a single pod with a new volume and no writes does not empty the other volu
     scene.platform.scale(3)
   }
   assertNothingLost(scene)
+})
+
+test('such a pod does not empty them either if it stops, and then starts before the others', () => {
+  const scene = filled({ partition: 'refuse' })
+  change(scene)
+  scene.stopInOrder(A, B, C)
+  loseVolume(scene, A)
+  scene.platform.scale(1)
+  start(scene, A)
+  scene.clock.advance(WAITED_MS)
+  scene.stopInOrder(A)
+  scene.platform.scale(3)
+  start(scene, A)
+  scene.clock.advance(WAITED_MS)
+  start(scene, B, C)
+  assertNothingLost(scene)
+})
+
+test('a cache waits for a pod that may have started alone, although another one crashed in the stop of all', () => {
+  const scene = filled({ partition: 'serve' })
+  scene.platform.scale(0)
+  scene.stop(C, () => {})
+  scene.clock.after(2500, () => scene.kill(C))
+  scene.stopInOrder(A, B)
+  scene.platform.scale(1)
+  start(scene, A)
+  scene.untilAgreed()
+  change(scene)
+  scene.stopInOrder(A)
+  scene.platform.scale(3)
+  start(scene, B, C)
+  scene.clock.advance(WAITED_MS)
+  start(scene, A)
+  scene.untilAgreed()
+  assert.not(hasOldValues(scene))
+  scene.close()
 })
 
 for (const fault of ['cut off', 'paused'])
@@ -271,6 +318,20 @@ test('the last pod of a full cache evicts no key for the slots of stopping pods'
   assert.not(scene.read(scene.instance(A), keys).includes('missing'))
   scene.close()
 })
+
+for (const names of [[A], [A, B, C]])
+  test(`a cache that evicts loses no further key in a restart of ${names}`, () => {
+    const scene = new Scene({ nodes: names.length, seed: 1, node: { maxMemoryBytes: 2 * 2 ** 20 } }, 'with volumes')
+    const keys = keysOf('key-', 3000)
+    for (const [i, key] of keys.entries()) scene.setAll(scene.instance(A), [key], 'x'.repeat((i * 7919) % 4000))
+    scene.calm()
+    const kept = keys.filter((key) => !scene.read(scene.instance(A), [key]).includes('missing'))
+    scene.stopInOrder(...names)
+    start(scene, ...names)
+    scene.untilAgreed()
+    assert.is(kept.filter((key) => scene.read(scene.instance(A), [key]).includes('missing')).length, 0)
+    scene.close()
+  })
 
 test('a rolling update can raise the number of copies', () => {
   const scene = filled({ partition: 'refuse' })
