@@ -58,10 +58,7 @@ async function run({ options, container, advice, otlpProtocol }: ProcessOptions)
       logger.info({}, 'stopped before the start was complete')
       process.exit(0)
     }
-    if (stopping) {
-      logger.warn({}, 'second stop signal: exiting now')
-      process.exit(1)
-    }
+    if (stopping) return
     stopping = true
     clock.after(options.stopTimeoutMs, () => {
       logger.error({ stopTimeoutMs: options.stopTimeoutMs }, 'stop timed out: exiting now')
@@ -75,7 +72,15 @@ async function run({ options, container, advice, otlpProtocol }: ProcessOptions)
       },
     )
   }
-  whenAskedToStop(stop)
+  // A stop can also begin without a signal, and the first signal must not cut that one short.
+  let signals = 0
+  whenAskedToStop(() => {
+    if (++signals > 1) {
+      logger.warn({}, 'second stop signal: exiting now')
+      process.exit(1)
+    }
+    stop()
+  })
   // Yield to the event loop once, so that a stop signal that arrived while the modules were loading
   // is handled before the server starts.
   await new Promise(setImmediate)
