@@ -230,24 +230,46 @@ test('such a pod does not empty them either if it stops, and then starts before 
   assertNothingLost(scene)
 })
 
-test('a cache waits for a pod that may have started alone, although another one crashed in the stop of all', () => {
+for (const [crashMs, first] of [
+  [2500, [B, C]],
+  [10_000, [C]],
+] as const)
+  test(`after a crash in the stop of a cache, ${first} wait for a pod that may have started alone`, () => {
+    const scene = filled({ partition: 'serve' })
+    scene.platform.scale(0)
+    scene.clock.after(crashMs, () => {
+      scene.kill(C)
+      scene.platform.deleted(C)
+    })
+    scene.stopInOrder(A, B)
+    scene.clock.advance(crashMs)
+    scene.platform.scale(1)
+    start(scene, A)
+    scene.untilAgreed()
+    change(scene)
+    scene.stopInOrder(A)
+    scene.platform.scale(3)
+    start(scene, ...first)
+    scene.clock.advance(WAITED_MS)
+    start(scene, ...[A, B].filter((name) => !scene.instances.has(name)))
+    scene.untilAgreed()
+    assert.not(hasOldValues(scene))
+    scene.close()
+  })
+
+test('pods of a cache that restart while they wait still replace a lost volume', () => {
   const scene = filled({ partition: 'serve' })
-  scene.platform.scale(0)
-  scene.stop(C, () => {})
-  scene.clock.after(2500, () => scene.kill(C))
-  scene.stopInOrder(A, B)
-  scene.platform.scale(1)
-  start(scene, A)
-  scene.untilAgreed()
   change(scene)
-  scene.stopInOrder(A)
-  scene.platform.scale(3)
-  start(scene, B, C)
-  scene.clock.advance(WAITED_MS)
-  start(scene, A)
-  scene.untilAgreed()
-  assert.not(hasOldValues(scene))
-  scene.close()
+  scene.stopInOrder(A, B, C)
+  loseVolume(scene, C)
+  start(scene, A, B)
+  for (const name of [A, B]) {
+    scene.clock.advance(5000)
+    scene.stopInOrder(name)
+    start(scene, name)
+  }
+  start(scene, C)
+  assertNothingLost(scene)
 })
 
 for (const fault of ['cut off', 'paused'])

@@ -108,11 +108,14 @@ export class Volume {
     this.#record(SlotSet.all())
   }
 
-  /** Records a planned stop, after which the other members may go on without a majority. */
+  /**
+   * Records a planned stop, after which the other members may go on without a majority. A slot that
+   * has only waited since an earlier stop keeps the record of that one.
+   */
   onLeft(): void {
     const since = this.#context.view().areAllLeaving ? 'stopped' : 'left'
     for (let slot = 0; slot < SLOT_COUNT; slot++)
-      if (this.#sets.since(slot) !== 'left') this.#sets.restored(slot, this.#sets.of(slot), since)
+      if (!['left', 'stopped'].includes(this.#sets.since(slot))) this.#sets.restored(slot, this.#sets.of(slot), since)
     this.#record(SlotSet.all())
   }
 

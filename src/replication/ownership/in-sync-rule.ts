@@ -69,15 +69,16 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
   const excludesMajority = !hasVolumes || 2 * witnesses.length >= set.voters
   // A missing holder can have gone on without a majority if all these members were known to have
   // stopped. It has certainly gone on for a moment after the other holders had left.
-  const wasWatched =
-    witnesses.some(({ since }) => since === 'running') ||
-    2 * witnesses.filter(({ since }) => since === 'crashed').length > set.voters
+  const isAnyRunning = witnesses.some(({ since }) => since === 'running')
+  const crashed = witnesses.filter(({ since }) => since === 'crashed').length
+  const wasWatched = isAnyRunning || 2 * crashed > set.voters
   const excludesRemnant =
     areAllHere || (wasWatched && holders.some(({ since }) => since === 'running' || since === 'crashed'))
 
   // A cache waits neither for ever nor for scaled-down pods. So after a stop of all members, any
-  // absent one may have started earlier and gone on alone.
-  const excludesEarlyStart = isStore || wasWatched || witnesses.every(({ since }) => since === 'crashed')
+  // absent one may have started earlier and gone on alone. Only a power cut of a majority is
+  // exempt.
+  const excludesEarlyStart = isStore || isAnyRunning || 2 * crashed > witnesses.length + absent.length
 
   const isProven = hasAllWrites && excludesMajority && excludesRemnant && excludesEarlyStart
   const awaited = isProven ? [] : [...new Set([...set.members, ...absent])].filter(mayReturn)
