@@ -132,7 +132,11 @@ export class Replication {
     this.#changes = new ChangeStream({
       ...options,
       table: this.#table,
-      changesUntilMs: (owner) => this.#localReplicas.changesUntilMs(owner),
+      // A stream can resume while its primary still counts as dead, and reads use the local copy.
+      changesUntilMs: (owner) =>
+        options.members.isGone(owner.name, owner.generation)
+          ? Number.NEGATIVE_INFINITY
+          : this.#localReplicas.changesUntilMs(owner),
       acknowledge: () => this.#localReplicas.acknowledge(),
     })
     this.#inbox = new StreamInbox(options.clock)

@@ -29,6 +29,17 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: '../placement/term.test.ts',
     test: 'a minority term wins over the terms that were transferred before its own source',
   },
+  'changes-of-a-dead-primary': {
+    consequence: 'a client keeps an old value that it has read at the end of a partition',
+    rewrites: [
+      {
+        file: 'replication/replication.ts',
+        find: 'options.members.isGone(owner.name, owner.generation)',
+        replace: 'false',
+      },
+    ],
+    seed: 160552,
+  },
   'failover-without-pre-vote': {
     consequence: 'a member that returns from an isolation empties the slots of a primary that it considers dead',
     rewrites: [{ file: 'replication/ownership/failover.ts', find: '2 * count > responses.size', replace: 'false' }],
