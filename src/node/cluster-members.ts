@@ -43,6 +43,7 @@ export class ClusterMembers implements Members {
   readonly #options: ClusterMembersOptions
   readonly #clock: Clock
   readonly #membership: Swim
+  readonly #hasVolumes: () => boolean
   readonly #ring: RingMembers
   readonly #awaited: AwaitedMembers
   readonly #voters: VoterList
@@ -69,6 +70,7 @@ export class ClusterMembers implements Members {
     this.#options = options
     this.#clock = clock
     this.#membership = membership
+    this.#hasVolumes = hasVolumes
     this.#ring = new RingMembers(options.rejoinGraceMs)
     this.#ring.memberUp(options.name, false)
     this.#awaited = new AwaitedMembers(options.maxAbsenceMs)
@@ -92,7 +94,8 @@ export class ClusterMembers implements Members {
   memberDown(member: Member): void {
     const absence = member.meta.decommissioned ? 'for-good' : this.isConfirmedGone(member) ? 'stopped' : 'crashed'
     this.#ring.memberDown(member.name, absence, this.#clock.now())
-    this.#awaited.memberDown(member.name, member.meta.decommissioned, this.#clock.now())
+    const isForGood = member.meta.decommissioned && !this.#isWantedAgain(member)
+    this.#awaited.memberDown(member.name, isForGood, this.#clock.now())
   }
 
   discovered(snapshot: DiscoverySnapshot): void {
@@ -191,7 +194,11 @@ export class ClusterMembers implements Members {
   }
 
   hasSuccessor(): boolean {
-    return this.isScaledDown(this.#options.name) && this.#snapshot.wanted.length > 0
+    if (this.isScaledDown(this.#options.name)) return this.#snapshot.wanted.length > 0
+    if (this.#hasVolumes() || !this.#options.usesKubernetes) return false
+    const isNew = ({ name, uid }: Candidate): boolean =>
+      name !== null && name !== this.#options.name && this.#membership.member(name)?.meta.uid !== uid
+    return this.#snapshot.candidates.some((pod) => isNew(pod) && !pod.stopping)
   }
 
   isGone(name: string, generation: number): boolean {
@@ -269,7 +276,14 @@ export class ClusterMembers implements Members {
   }
 
   #awaitedNames(): string[] {
-    return this.#awaited.names(this.#clock.now(), (name) => this.#ring.isUnwanted(name))
+    const absent = this.#awaited.names(this.#clock.now(), (name) => this.#ring.isUnwanted(name))
+    const stopping = this.#membership.members().filter((member) => isLive(member) && this.#isWantedAgain(member))
+    return [...absent, ...stopping.map(({ name }) => name)]
+  }
+
+  /** Whether the member has begun to leave in a scale-down that was undone afterwards. */
+  #isWantedAgain({ name, meta }: Member): boolean {
+    return meta.decommissioned && this.#options.usesKubernetes && this.#snapshot.wanted.includes(name)
   }
 
   #isUnknownTooLong(id: string): boolean {

@@ -76,7 +76,6 @@ export class Lifecycle {
   isDrained(): boolean {
     const { members, table } = this.#context
     if (table.primaries + table.migrating === 0 && !this.#parts.conflicts.isPending()) return true
-    // This member will not return with its slots, so it waits for a pod that is being replaced.
     if (members.hasSuccessor()) return false
     const [self, view] = [this.#context.self().name, this.#context.view()]
     // Members that are stopping or stopped accept no slots, so there is no point in waiting for

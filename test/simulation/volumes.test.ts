@@ -44,6 +44,10 @@ function loseVolume(scene: Scene, name: string): void {
   assert.ok((scene.watcher as Disks).volumes.delete(name))
 }
 
+function present(scene: Scene, keys: readonly string[]): string[] {
+  return keys.filter((key) => !scene.read(scene.instance(A), [key]).includes('missing'))
+}
+
 function hasOldValues(scene: Scene): boolean {
   return scene.read(scene.instance(A), [...CHANGED, ...DELETED]).includes('old')
 }
@@ -347,13 +351,47 @@ for (const names of [[A], [A, B, C]])
     const keys = keysOf('key-', 3000)
     for (const [i, key] of keys.entries()) scene.setAll(scene.instance(A), [key], 'x'.repeat((i * 7919) % 4000))
     scene.calm()
-    const kept = keys.filter((key) => !scene.read(scene.instance(A), [key]).includes('missing'))
+    const kept = present(scene, keys)
     scene.stopInOrder(...names)
     start(scene, ...names)
     scene.untilAgreed()
-    assert.is(kept.filter((key) => scene.read(scene.instance(A), [key]).includes('missing')).length, 0)
+    assert.equal(present(scene, keys), kept)
     scene.close()
   })
+
+test('a full cache evicts no key if it is scaled up again before its last pod has stopped', () => {
+  const scene = new Scene({ nodes: 3, seed: 1, node: { maxMemoryBytes: 2 * 2 ** 20 } }, 'with volumes')
+  const [keys, value] = [keysOf('key-', 1400), 'x'.repeat(2000)]
+  for (const key of keys) scene.setAll(scene.instance(A), [key], value)
+  scene.calm()
+  const kept = present(scene, keys).length
+  scene.platform.scale(0)
+  scene.platform.stopping(C)
+  scene.stopInOrder(A, B)
+  scene.platform.scale(3)
+  start(scene, A)
+  scene.clock.advance(10_000)
+  scene.stopInOrder(C)
+  start(scene, B, C)
+  scene.untilAgreed()
+  assert.is(present(scene, keys).length, kept)
+  scene.close()
+})
+
+test('the only pod without a volume waits for a new pod before it stops', () => {
+  const scene = new Scene({ nodes: 1, seed: 1, node: { partition: 'refuse' } })
+  scene.setAll(scene.instance(A), KEPT, 'old')
+  scene.platform.scale(2)
+  scene.platform.create(B, 'starting', '10.0.0.99:7946')
+  scene.clock.advance(100)
+  scene.clock.after(8000, () => start(scene, B))
+  scene.stopInOrder(A)
+  scene.clock.advance(8000)
+  start(scene, A)
+  scene.untilAgreed()
+  assert.equal(scene.read(scene.instance(A), KEPT), ['old'])
+  scene.close()
+})
 
 test('a rolling update can raise the number of copies', () => {
   const scene = filled({ partition: 'refuse' })

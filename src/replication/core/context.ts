@@ -44,7 +44,10 @@ export interface Members {
   fewestReplicas(): number
   /** Whether Kubernetes has removed the member in a scale-down. */
   isScaledDown(name: string): boolean
-  /** Whether a scale-down removes this member and leaves other pods, even ones that do not run. */
+  /**
+   * Whether this member will not return with its entries, and a pod that can take them may still
+   * join: one that a scale-down leaves, or without volumes, a new one.
+   */
   hasSuccessor(): boolean
   /** Whether this member runs alone. It may still meet a cluster, or the volumes of one. */
   isAlone(): boolean
