@@ -66,7 +66,7 @@ export class LocalReplicas implements ReceiverEvents {
   differedTotal = 0
   /**
    * Counts the copies from the volume that were replaced because they had diverged from the
-   * primary.
+   * primary, or because their slot has started empty.
    */
   divergedTotal = 0
   readonly #context: Context
@@ -315,7 +315,10 @@ export class LocalReplicas implements ReceiverEvents {
           if (isContinued) this.differedTotal++
           if (before?.isComplete && !sameHistory(before.term, term)) {
             const hasDiverged = before.isRestored && compareStamps(before.term.history, term.history.fork) > 0
-            if (hasDiverged) this.divergedTotal++
+            // A primary with a new volume cannot know what it has emptied, so it is counted here.
+            const isEmptied =
+              before.isRestored && term.history.source === null && this.#context.store.slotEntries(slot) > 0
+            if (hasDiverged || isEmptied) this.divergedTotal++
             if (hasDiverged || term.history.source === null) unrelated++
           }
           this.#replace(slot, before)

@@ -157,7 +157,10 @@ for (const partition of ['serve', 'refuse'] as const) {
       loseVolume(scene, C)
       start(scene, A, B, C)
       scene.untilAgreed()
-      assert.equal([hasOldValues(scene), scene.total('slotsLostTotal')], [partition === 'refuse', SLOT_COUNT])
+      assert.is(hasOldValues(scene), partition === 'refuse')
+      // A cache also counts the copies that it discards.
+      const lost = scene.total('slotsLostTotal')
+      assert.ok(partition === 'refuse' ? lost === SLOT_COUNT : lost >= SLOT_COUNT)
       scene.close()
     },
   )
@@ -390,6 +393,20 @@ test('the only pod without a volume waits for a new pod before it stops', () => 
   start(scene, A)
   scene.untilAgreed()
   assert.equal(scene.read(scene.instance(A), KEPT), ['old'])
+  scene.close()
+})
+
+test('a cache counts the loss if a single pod with a new volume empties the other volumes', () => {
+  const scene = filled({ partition: 'serve' })
+  scene.stopInOrder(A, B, C)
+  loseVolume(scene, A)
+  scene.platform.scale(1)
+  start(scene, A)
+  scene.untilAgreed()
+  scene.platform.scale(3)
+  start(scene, B, C)
+  scene.untilAgreed()
+  assert.equal([present(scene, KEPT), scene.total('slotsLostTotal') > 0], [[], true])
   scene.close()
 })
 

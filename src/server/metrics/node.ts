@@ -215,7 +215,7 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
   )
   counter(
     'slots_lost_total',
-    'Slots taken over although no complete copy could be reached, or whose later copy on a volume was replaced.',
+    'Slots taken over although no complete copy could be reached, or whose entries on a volume were discarded.',
     ({ replication }) => replication.slotsLostTotal,
   )
   counter(
