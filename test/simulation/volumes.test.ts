@@ -207,12 +207,18 @@ for (const partition of ['serve', 'refuse'] as const) {
   })
 }
 
-test('a single pod with a new volume and no writes does not empty the other volumes of a store', () => {
+/** A stopped store that is scaled to one pod, whose volume is new. */
+function storeWithNewFirstVolume(): Scene {
   const scene = filled({ partition: 'refuse' })
   change(scene)
   scene.stopInOrder(A, B, C)
   loseVolume(scene, A)
   scene.platform.scale(1)
+  return scene
+}
+
+test('a single pod with a new volume and no writes does not empty the other volumes of a store', () => {
+  const scene = storeWithNewFirstVolume()
   for (const name of [A, B, C]) {
     start(scene, name)
     scene.clock.advance(WAITED_MS)
@@ -221,12 +227,8 @@ test('a single pod with a new volume and no writes does not empty the other volu
   assertNothingLost(scene)
 })
 
-test('such a pod does not empty them either if it stops, and then starts before the others', () => {
-  const scene = filled({ partition: 'refuse' })
-  change(scene)
-  scene.stopInOrder(A, B, C)
-  loseVolume(scene, A)
-  scene.platform.scale(1)
+test('a pod that ran alone with a new volume and no writes waits for the other volumes at its next start', () => {
+  const scene = storeWithNewFirstVolume()
   start(scene, A)
   scene.clock.advance(WAITED_MS)
   scene.stopInOrder(A)
