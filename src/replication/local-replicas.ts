@@ -315,7 +315,7 @@ export class LocalReplicas implements ReceiverEvents {
           if (isContinued) this.differedTotal++
           if (before?.isComplete && !sameHistory(before.term, term)) {
             const hasDiverged = before.isRestored && compareStamps(before.term.history, term.history.fork) > 0
-            // A primary with a new volume cannot know what it has emptied, so it is counted here.
+            // The replica counts this loss, because a primary with a new volume cannot see it.
             const isEmptied =
               before.isRestored && term.history.source === null && this.#context.store.slotEntries(slot) > 0
             if (hasDiverged || isEmptied) this.divergedTotal++
