@@ -33,11 +33,15 @@ function has({ node }: Instance, key: string): boolean {
 class Scene {
   readonly run: Cluster
 
-  constructor(evictionPolicy: EvictionPolicy = 'allkeys-lhd', limitsBytes = [LIMIT_BYTES, LIMIT_BYTES, LIMIT_BYTES]) {
+  constructor(
+    evictionPolicy: EvictionPolicy = 'allkeys-lhd',
+    limitsBytes = [LIMIT_BYTES, LIMIT_BYTES, LIMIT_BYTES],
+    partition: 'serve' | 'refuse' = 'serve',
+  ) {
     this.run = cluster({
       nodes: limitsBytes.length,
       seed: 1,
-      node: { evictionPolicy, maxMemoryBytes: LIMIT_BYTES, maxAbsenceMs: MAX_ABSENCE_MS },
+      node: { evictionPolicy, partition, maxMemoryBytes: LIMIT_BYTES, maxAbsenceMs: MAX_ABSENCE_MS },
     })
     for (const [i, maxMemoryBytes] of limitsBytes.entries()) this.run.start(`jackdaw-${i}`, { maxMemoryBytes })
     this.run.untilAgreed()
@@ -334,6 +338,39 @@ test('noeviction: scripts that use up the headroom do not stall a rolling update
   scene.roll()
   scene.run.untilAgreed()
   assert.is(scene.stored(stored).length, stored.length)
+})
+
+/** A store without volumes that refuses further writes, and the keys that it has accepted. */
+function fullStore(members: number): { scene: Scene; keys: string[] } {
+  const scene = new Scene('noeviction', new Array(members).fill(LIMIT_BYTES), 'refuse')
+  const keys = keysOf('key', 0.5 * members * CAPACITY)
+  const writes = scene.write(keys)
+  assert.equal(statesOf(writes), ['OUT_OF_MEMORY', 'done'])
+  return { scene, keys: keys.filter((_, i) => writes[i]?.state === 'done') }
+}
+
+test('a full store loses no key in a stop after it was given more copies than fit', () => {
+  const { scene, keys } = fullStore(3)
+  for (const name of ['jackdaw-2', 'jackdaw-1', 'jackdaw-0']) {
+    scene.run.stop(name, () => scene.run.start(name, { replicas: 2 }))
+    scene.run.clock.advance(20_000)
+  }
+  assert.ok(scene.replicated(keys) < keys.length)
+  scene.remove('jackdaw-1')
+  assert.is(scene.stored(keys).length, keys.length)
+})
+
+test('a full store gives up replicas and no key in a scale-down, and has them again after a scale-up', () => {
+  const { scene, keys } = fullStore(5)
+  scene.run.platform.scale(3)
+  scene.run.stop('jackdaw-3', () => {})
+  scene.remove('jackdaw-4')
+  assert.is(scene.stored(keys).length, keys.length)
+  scene.run.platform.scale(5)
+  scene.run.start('jackdaw-3')
+  scene.run.start('jackdaw-4')
+  scene.run.untilAgreed(120_000)
+  assert.is(scene.replicated(keys), keys.length)
 })
 
 test('noeviction: a replica that cannot hold a copy gives up the whole copy', () => {

@@ -18,6 +18,8 @@
  *   writes that this member has acknowledged are removed last.
  * - Any other copy may make the member exceed its memory limit a little. If the copy does not fit
  *   even then, it is given up.
+ * - A leaving primary may have the only copy of its slot. So its snapshot displaces the replicas of
+ *   primaries that stay.
  */
 import { coalesced } from '../../lib/clock.ts'
 import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN } from '../../model/slot.ts'
@@ -122,7 +124,7 @@ export class MemoryPressure {
    * the snapshot is declined.
    */
   admitsSnapshot(slot: number): boolean {
-    const { self, store, view } = this.#context
+    const { self, store, table, view } = this.#context
     const { headroomBytes, roomBytes, yieldingBytes } = store
     if (this.#isStandIn(slot)) {
       // This member replicates the slot only in place of an absent member. It accepts the snapshot
@@ -145,6 +147,7 @@ export class MemoryPressure {
     // evictable entries and of copies that are about to be deleted, and a small allowance above the
     // memory limit.
     if (roomBytes + headroomBytes + this.#obsoleteBytes + this.#excessBytes > 0) return true
+    if (view().isLeaving(table.knownTerm(slot).name) && this.#displaceReplicas()) return true
     this.giveUp(slot)
     return false
   }
@@ -232,7 +235,7 @@ export class MemoryPressure {
     const isShort = (): boolean => store.roomBytes < store.yieldingBytes
     if (!isShort() || store.yieldingBytes === 0) return false
     const filled = table.inSyncSet().addAll(this.#filled).retainAll(this.#yielding)
-    this.#giveUpWhile(isShort, filled.size > 0 ? filled : this.#yielding, filled.size > 0)
+    this.#giveUpWhile(isShort, this.#standIns(filled.size > 0 ? filled : this.#yielding), filled.size > 0)
     return true
   }
 
@@ -242,22 +245,45 @@ export class MemoryPressure {
    */
   #dropOptional(isShort: () => boolean): boolean {
     const filled = this.#filled.copy().addAll(this.#context.discards.slots).retainAll(this.#optional)
-    if (filled.size > 0) this.#giveUpWhile(isShort, filled, true)
+    if (filled.size > 0) this.#giveUpWhile(isShort, this.#standIns(filled), true)
     return filled.size > 0
+  }
+
+  /**
+   * Frees memory by giving up some in-sync replicas whose primaries stay. Returns false if this
+   * member has no such replicas.
+   */
+  #displaceReplicas(): boolean {
+    const { store, table, view } = this.#context
+    const replicas = new SlotSet()
+    for (const { name, generation, leaving } of view().present())
+      if (!leaving) replicas.addAll(table.ownedBy(name, generation))
+    replicas.retainAll(table.inSyncSet()).removeAll(table.activeSlots)
+    const spare = [...replicas].filter((slot) => store.slotEntries(slot) > 0)
+    this.#giveUpWhile(() => this.#freeBytes < 0, spare, false)
+    return spare.length > 0
+  }
+
+  /**
+   * Yields those of the slots that are still stand-in copies. Since the last measurement, this
+   * member may have become the primary, or the primary may have failed.
+   */
+  *#standIns(slots: SlotSet): Iterable<number> {
+    for (const slot of slots) {
+      if (this.#isStandIn(slot)) yield slot
+      else this.#filled.delete(slot)
+    }
   }
 
   /**
    * Gives up copies while memory is short, but only as many as one turn of the event loop allows.
    */
-  #giveUpWhile(isShort: () => boolean, slots: SlotSet, keepsStreamed: boolean): void {
+  #giveUpWhile(isShort: () => boolean, slots: Iterable<number>, keepsStreamed: boolean): void {
     const { discards, store, table } = this.#context
     let entries = 0
     for (const slot of slots) {
       if (!isShort() || discards.slots.size > 0 || entries > SLOT_ENTRIES_PER_TURN) break
       this.#filled.delete(slot)
-      // Since the last measurement, this member may have become the primary, or the primary may
-      // have failed.
-      if (!this.#isStandIn(slot)) continue
       if (store.slotEntries(slot) === 0 && !table.isInSync(slot)) continue
       entries += 1 + store.slotEntries(slot)
       this.giveUp(slot, keepsStreamed)

@@ -544,6 +544,12 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'noeviction.test.ts',
     test: 'a rolling update loses no key after single writes have filled the members',
   },
+  'replicas-before-last-copy': {
+    consequence: 'full members keep their replicas, and the only copy of a slot ends with its stopping primary',
+    rewrites: [{ file: 'replication/memory/memory-pressure.ts', find: 'this.#displaceReplicas()', replace: 'false' }],
+    file: 'full-store.test.ts',
+    test: 'a full store loses no key in a stop after it was given more copies than fit',
+  },
   'death-not-confirmed': {
     consequence: 'a minority takes the pods of the majority out of the Service',
     rewrites: [{ file: 'node/service-label.ts', find: 'if (isConfirmed && this', replace: 'if (this' }],
