@@ -373,6 +373,15 @@ test('a full store gives up replicas and no key in a scale-down, and has them ag
   assert.is(scene.replicated(keys), keys.length)
 })
 
+test('a stopping member displaces no replica for the slots that have a successor', () => {
+  const { scene } = fullStore(5)
+  const { node } = scene.run.instance('jackdaw-4')
+  const before = node.stats().replication.snapshotEntriesTotal
+  scene.run.platform.scale(4)
+  scene.remove('jackdaw-4')
+  assert.is(node.stats().replication.snapshotEntriesTotal, before)
+})
+
 test('noeviction: a replica that cannot hold a copy gives up the whole copy', () => {
   const scene = new Scene('noeviction', [4 * LIMIT_BYTES, 4 * LIMIT_BYTES])
   const keys = keysOf('{tag}', 1.5 * CAPACITY)

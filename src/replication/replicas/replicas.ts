@@ -551,18 +551,15 @@ export class Replicas {
   }
 
   /**
-   * Whether the replica should get a complete copy of the slot, and not only the new writes. A
-   * replica that is assigned to the slot always should. A temporary replica should only if this
-   * member needs it as a successor: this member is leaving, no replica is ready to take the slot
-   * over, and this replica is the slot's preferred owner.
+   * Whether the replica should get a complete copy of the slot, and not only the new writes. While
+   * this member stays, the assigned replicas should. A leaving member sends a copy only if no
+   * replica is ready to take the slot over, because a full member gives up other replicas for it.
+   * The slot's preferred owner then gets one too, even if it is only a temporary replica.
    */
   #shouldHoldCopy(slot: number, sender: ReplicationSender, nowMs: number): boolean {
-    if (this.#assignments.of(slot).assignedReplicas.includes(sender)) return true
-    return (
-      this.#context.leaving() &&
-      this.#target(slot, nowMs) === undefined &&
-      this.preferredOwner(slot) === sender.peer.name
-    )
+    const isAssigned = this.#assignments.of(slot).assignedReplicas.includes(sender)
+    if (!this.#context.leaving()) return isAssigned
+    return this.#target(slot, nowMs) === undefined && (isAssigned || this.preferredOwner(slot) === sender.peer.name)
   }
 
   #assignedInSync(slot: number): boolean {
