@@ -3,10 +3,11 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import type { SyncMode } from '../../src/persistence/disk-log.ts'
+import { Recovery } from '../../src/persistence/recovery.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { rounds } from '../support/rounds.ts'
 import { FakeDisk } from './fake-disk.ts'
-import { Process, storeOf } from './process.ts'
+import { OWNER, Process, storeOf } from './process.ts'
 
 const test = suite('persistence: faults')
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
@@ -160,6 +161,25 @@ test('a changed byte anywhere brings no outdated value back, and the damaged fil
       after.clock.advance(1000)
       assert.equal(after.disk.files.get(`${name}.kept`)?.bytes, damaged, label)
     }
+  }
+})
+
+test('a store loads the entries from before a damaged batch, and knows that some are missing', async () => {
+  const process = await start()
+  for (const [i, key] of KEYS.entries()) {
+    process.write(key, `value of ${key}`, i + 1)
+    process.clock.advance(2000)
+  }
+  const { files } = process.disk
+  for (const { bytes } of files.values())
+    if (bytes.includes('value of c')) bytes.write('?', bytes.indexOf('value of c'))
+  for (const [loadsOutdated, entries] of [
+    [false, 3],
+    [true, 5],
+  ] as const) {
+    const [clock, store] = [new FakeClock(), storeOf(2 ** 23)]
+    const { isIntact } = await new Recovery(store, clock, loadsOutdated).run(new FakeDisk(clock, files), OWNER)
+    assert.equal([store.stats().entries, isIntact], [entries, false])
   }
 })
 

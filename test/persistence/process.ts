@@ -11,7 +11,7 @@ import type { EvictionPolicy } from '../../src/store/store.ts'
 import type { FakeClock } from '../support/fake-clock.ts'
 import type { FakeDisk } from './fake-disk.ts'
 
-const OWNER = { clusterId: 'c', name: 'm' }
+export const OWNER = { clusterId: 'c', name: 'm' }
 
 export function storeOf(maxMemoryBytes: number = 256 * 2 ** 20, evictionPolicy: EvictionPolicy = 'allkeys-lru'): Store {
   return createStore({ maxMemoryBytes, evictionPolicy, tombstoneMs: 900_000 }, new SeededRandom(1))
