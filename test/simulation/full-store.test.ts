@@ -352,11 +352,14 @@ function fullStore(members: number): { scene: Scene; keys: string[] } {
 test('a full store loses no key in a stop after it was given more copies than fit', () => {
   const { scene, keys } = fullStore(3)
   for (const name of ['jackdaw-2', 'jackdaw-1', 'jackdaw-0']) {
-    scene.run.stop(name, () => scene.run.start(name, { replicas: 2 }))
+    scene.run.stop(name, () => {})
+    scene.run.runUntil(() => !scene.run.instances.has(name), 60_000, 'the stop', 250)
+    scene.run.start(name, { replicas: 2 })
     scene.run.clock.advance(20_000)
   }
-  assert.ok(scene.replicated(keys) < keys.length)
-  scene.remove('jackdaw-1')
+  const single = keys.find((key) => scene.replicated([key]) === 0)
+  assert.ok(single, 'a key has no replica')
+  scene.remove(scene.primaryOf(single as string).name)
   assert.is(scene.stored(keys).length, keys.length)
 })
 
@@ -371,15 +374,6 @@ test('a full store gives up replicas and no key in a scale-down, and has them ag
   scene.run.start('jackdaw-4')
   scene.run.untilAgreed(120_000)
   assert.is(scene.replicated(keys), keys.length)
-})
-
-test('a stopping member displaces no replica for the slots that have a successor', () => {
-  const { scene } = fullStore(5)
-  const { node } = scene.run.instance('jackdaw-4')
-  const before = node.stats().replication.snapshotEntriesTotal
-  scene.run.platform.scale(4)
-  scene.remove('jackdaw-4')
-  assert.is(node.stats().replication.snapshotEntriesTotal, before)
 })
 
 test('noeviction: a replica that cannot hold a copy gives up the whole copy', () => {

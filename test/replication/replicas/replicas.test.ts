@@ -1,4 +1,4 @@
-/** Replicas: when a transfer record is written to their streams, and the release of a slot. */
+/** Replicas: when they get a transfer record or a copy, and the release of a slot. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { slotOf } from '../../../src/model/slot.ts'
@@ -18,12 +18,12 @@ const SLOT = slotOf(Buffer.from('k'))
 const NAMES = ['me', 'target', 'slow']
 
 /** A primary whose last write has not reached the replica `slow`. */
-function behind() {
+function behind(isLeaving: boolean = false) {
   const clock = new FakeClock()
-  const present = NAMES.map((name) => ({ ...peer(name), leaving: false }))
+  const present = NAMES.map((name) => ({ ...peer(name), leaving: isLeaving && name === 'me' }))
   const view = new ClusterView({ ringNames: NAMES, present, confirmedGone: [], replicas: 2 })
   const [calls, table] = [new FakeNetwork(clock).join(peer('me')), newTable()]
-  const context = contextOf({ self: () => peer('me'), clock, calls, table, view: () => view })
+  const context = contextOf({ self: () => peer('me'), clock, calls, table, view: () => view, leaving: () => isLeaving })
   const replicas = new Replicas(context, new Evictions(context))
   const connect = (name: string) => {
     replicas.memberPresent(peer(name))
@@ -74,6 +74,18 @@ test('a new term of the same member does not wait, and a replica that is already
   late.clock.advance(IN_SYNC_MS + 100)
   late.transferTo('target')
   assert.equal([own.target.records(), late.target.records()], [1, 1])
+})
+
+test('a leaving primary sends a copy only if no replica is ready to take the slot over', () => {
+  for (const hasSuccessor of [false, true]) {
+    const { clock, replicas, slow } = behind(true)
+    const senderTo = (name: string): ReplicationSender => replicas.sender(peer(name)) as ReplicationSender
+    slow.link.release()
+    clock.advance(SETTLE_MS)
+    if (hasSuccessor) senderTo('target').setState(SLOT, ReplicaState.InSync)
+    replicas.tick(clock.now())
+    assert.is(senderTo('slow').state(SLOT), hasSuccessor ? ReplicaState.Streaming : ReplicaState.Comparing)
+  }
 })
 
 test('a slot that was released and taken again does not wait for the backoff of earlier snapshots', () => {
