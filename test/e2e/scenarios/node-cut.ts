@@ -51,6 +51,8 @@ export const nodeCut: Scenario = {
       await sleep(CUT_MS)
     } finally {
       stop.abort()
+      // A write that is still in flight could reach the disconnected pod when the network returns.
+      await majority
       await nodeCommand(context, node, 'join')
     }
     const joinedAt = performance.now()
