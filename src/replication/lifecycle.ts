@@ -4,7 +4,8 @@
  * readiness and to finish a shutdown.
  */
 
-import { SLOT_COUNT } from '../model/slot.ts'
+import { filterRanges } from '../model/slot-ranges.ts'
+import { SlotSet } from '../model/slot-set.ts'
 import type { Conflicts } from './conflicts/conflicts.ts'
 import type { Context } from './core/context.ts'
 import type { MemoryPressure } from './memory/memory-pressure.ts'
@@ -48,16 +49,18 @@ export class Lifecycle {
    */
   hasAssignedCopies(): boolean {
     const { members, store, table } = this.#context
-    const [self, view] = [this.#context.self().name, this.#context.view()]
-    const waits = this.#parts.failover.failedOverTotal === 0 || this.#parts.pressure.refusedTotal === 0
+    const { failover, pressure } = this.#parts
+    if (table.unowned.size > 0) return false
+    if (failover.failedOverTotal > 0 && pressure.refusedTotal > 0) return true
+    const [self, { copyCount, ring }] = [this.#context.self().name, this.#context.view()]
     // A primary sends copies according to its own option `replicas`.
-    const copies = Math.min(members.fewestReplicas() + 1, view.copyCount)
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (table.holds(slot)) continue
-      if (table.unowned.has(slot)) return false
-      if (store.evictsAnyKey && this.#parts.pressure.isPostponed(slot)) continue
-      if (waits && view.ring.rank(slot, self, copies) < copies && !table.isInSync(slot)) return false
-    }
+    const copies = Math.min(members.fewestReplicas() + 1, copyCount)
+    const missing = filterRanges(
+      SlotSet.all().removeAll(table.activeSlots).removeAll(table.inSyncSet()),
+      (from, to) => ring.rangeEnd(from, to),
+      (slot) => ring.rank(slot, self, copies) < copies,
+    )
+    for (const slot of missing) if (!store.evictsAnyKey || !pressure.isPostponed(slot)) return false
     return true
   }
 
