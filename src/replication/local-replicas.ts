@@ -159,17 +159,17 @@ export class LocalReplicas implements ReceiverEvents {
    * Stores an entry in this member's copy of the slot. If the entry does not fit into memory, the
    * whole copy is emptied, and the result is false.
    */
-  #store(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): boolean {
+  #store(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta, accessMark?: number): boolean {
     const { hybrid, store } = this.#context
     const { key, keyStart, keyEnd } = entry
     hybrid.observe(entry)
-    let outcome = store.apply(entry, hybrid.physicalMs(), slot, handle, delta)
+    let outcome = store.apply(entry, hybrid.physicalMs(), slot, handle, delta, accessMark)
     // The store has rejected the primary's entry, because it has a newer version of the key. That
     // version can be a leftover from a former primary, because emptying a large copy takes several
     // turns of the event loop. The current primary's entry must win, so the leftover is removed.
     if (outcome === 'stale' && store.peek(key, keyStart, keyEnd, this.#found, slot)) {
       store.drop(key, keyStart, keyEnd, this.#found)
-      outcome = store.apply(entry, hybrid.physicalMs(), slot)
+      outcome = store.apply(entry, hybrid.physicalMs(), slot, undefined, undefined, accessMark)
     }
     if (outcome === 'full') this.#parts.pressure.giveUp(slot)
     return outcome !== 'full'
@@ -214,8 +214,7 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   snapshotEntry(entry: Entry, slot: number, accessMark: number): boolean {
-    if (!this.#store(entry, slot)) return false
-    this.#context.store.setAccessMark(entry.key, entry.keyStart, entry.keyEnd, accessMark)
+    if (!this.#store(entry, slot, undefined, undefined, accessMark)) return false
     this.#parts.pressure.onSnapshot()
     return true
   }

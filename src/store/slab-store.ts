@@ -329,6 +329,7 @@ export class SlabStore implements Store {
     slot: number = slotOf(entry.key, entry.keyStart, entry.keyEnd),
     handle?: EntryHandle,
     delta?: Delta,
+    accessMark?: number,
   ): ApplyOutcome {
     const { arena, tables, records, rules, writers } = this.#indexes
     this.growthBytes = 0
@@ -340,7 +341,10 @@ export class SlabStore implements Store {
       : this.#withoutInvisible(tables.find(slot, hash, entry.key, entry.keyStart, entry.keyEnd))
     if (old !== 0) {
       const order = records.compareVersion(old, entry.ms, entry.counter, entry.writer)
-      if (order === 0) return 'same'
+      if (order === 0) {
+        if (accessMark !== undefined) records.setLastAccess(old, accessMark)
+        return 'same'
+      }
       if (order > 0) return 'stale'
     }
     if (entry.keyEnd - entry.keyStart > MAX_KEY_BYTES || entry.valueEnd - entry.valueStart > MAX_VALUE_BYTES)
@@ -357,7 +361,8 @@ export class SlabStore implements Store {
     const hasValue = edit === null && old !== 0 && records.hasValue(old, entry)
     let source = hasValue || edit !== null ? entry : this.#outside(entry)
     const mark =
-      old === 0 ? this.#eviction.onInsert(hash, nowMs) : this.#eviction.onRead(records.lastAccessOf(old), nowMs)
+      accessMark ??
+      (old === 0 ? this.#eviction.onInsert(hash, nowMs) : this.#eviction.onRead(records.lastAccessOf(old), nowMs))
     if (old !== 0 && this.#overwriteInPlace(old, source, slot, edit)) {
       records.setLastAccess(old, mark)
       this.#newest.note(slot, entry)
@@ -385,7 +390,7 @@ export class SlabStore implements Store {
     this.#clearIfEmpty()
     const mayOverdraw =
       isCopy || this.unit.admission === 'admitted' || this.#evictor.othersMayFree(records.granulesFor(source))
-    if (mayOverdraw && !this.#isOverdrawing) return this.#overdraw(source, nowMs, slot, delta)
+    if (mayOverdraw && !this.#isOverdrawing) return this.#overdraw(source, nowMs, slot, delta, accessMark)
     if (old === 0) this.#evictor.remember(source, hash, mark, nowMs)
     return 'full'
   }
@@ -405,11 +410,11 @@ export class SlabStore implements Store {
    * Stores an entry under a temporarily raised memory limit. `sweep` later releases the extra
    * memory.
    */
-  #overdraw(entry: Entry, nowMs: number, slot: number, delta: Delta | undefined): ApplyOutcome {
+  #overdraw(entry: Entry, nowMs: number, slot: number, delta?: Delta, accessMark?: number): ApplyOutcome {
     const limitBytes = this.#maxMemoryBytes
     this.#isOverdrawing = true
     this.setMaxMemory(limitBytes + MAX_OVERDRAFT_BYTES)
-    const outcome = this.apply(entry, nowMs, slot, undefined, delta)
+    const outcome = this.apply(entry, nowMs, slot, undefined, delta, accessMark)
     this.setMaxMemory(limitBytes)
     this.#isOverdrawing = false
     return outcome

@@ -263,9 +263,17 @@ export interface Store {
    * may be the stored one, changed in place. Passing the key's `slot`, or the `handle` from a
    * `peek`, saves work. `delta` is passed on to the log. With `Delta.editsStored`, the store must
    * have the delta's version, the key and the tags must be outside the store, and `entry` refers to
-   * the new stored value afterwards. O(1).
+   * the new stored value afterwards. With the `accessMark` of another member's copy, the entry gets
+   * that copy's last access and reuse count. O(1).
    */
-  apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle, delta?: Delta): ApplyOutcome
+  apply(
+    entry: Entry,
+    nowMs: number,
+    slot?: number,
+    handle?: EntryHandle,
+    delta?: Delta,
+    accessMark?: number,
+  ): ApplyOutcome
 
   /**
    * Frees memory for an entry with `bytes` of key and value that will be stored next. A large entry

@@ -158,6 +158,23 @@ test('keys that are read only at the primary survive a failover and further writ
   assert.ok(length >= 0.95 * hot.length, `${length} of ${hot.length} hot keys`)
 })
 
+test('a snapshot gives each entry the last access and the reuse count that it has at the primary', () => {
+  const scene = new Scene()
+  const keys = scene.fill(CAPACITY / 4)
+  scene.read(keys.slice(0, 100), 'primary')
+  scene.remove('jackdaw-0')
+  const marksAt = ({ node }: Instance, key: string): number[] => {
+    const marks: number[] = []
+    node.internals.store.scanSlot(slotOfKey(key), null, (_, mark) => marks.push(mark) > 0)
+    return marks.sort()
+  }
+  const before = keys.map((key) => marksAt(scene.primaryOf(key), key))
+  const restarted = scene.run.start('jackdaw-0')
+  scene.run.clock.advance(15_000)
+  assert.ok(keys.some((key) => has(restarted, key)))
+  for (const [i, key] of keys.entries()) if (has(restarted, key)) assert.equal(marksAt(restarted, key), before[i], key)
+})
+
 test('keys that are read only at a replica are not evicted', () => {
   const scene = new Scene('allkeys-lru')
   const [hot, unread] = [keysOf('hot', 50), keysOf('unread', 50)]

@@ -41,7 +41,14 @@ export interface SlotStore {
   keepIndexes(indexes: number, nowMs: number): void
   readonly isOverLimit: boolean
   readonly highestStamp: Stamp
-  apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle, delta?: Delta): ApplyResult
+  apply(
+    entry: Entry,
+    nowMs: number,
+    slot?: number,
+    handle?: EntryHandle,
+    delta?: Delta,
+    accessMark?: number,
+  ): ApplyResult
   lookUpBatch(batch: RequestBatch): void
   handleAt(batch: RequestBatch, i: number, nowMs: number, handle: EntryHandle): boolean
   peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
