@@ -8,13 +8,18 @@ import { until } from '../support/until.ts'
 const NAMES = ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']
 
 export class FullCluster {
-  readonly processes = new Processes(NAMES, { 'max-memory-bytes': FULL_MEMORY })
+  readonly processes: Processes
   readonly cache = new FullCache((path, body) => this.#send(path, body))
   /** The members that get requests, in turn. */
   readonly #serving = new Set(NAMES)
   #requests = 0
   /** The client sends one request at a time. */
   #lastRequest: Promise<unknown> = Promise.resolve()
+
+  /** `options` are further options of the members. */
+  constructor(options: Readonly<Record<string, string>> = {}) {
+    this.processes = new Processes(NAMES, { 'max-memory-bytes': FULL_MEMORY, ...options })
+  }
 
   /** Starts three members and fills them. */
   async start(): Promise<void> {

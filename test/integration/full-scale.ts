@@ -17,7 +17,8 @@ const ADDED = ['jackdaw-3', 'jackdaw-4']
 const KEYS_AFTER_CHANGE = 6000
 const OUT_OF_MEMORY = '507 '
 
-const cluster = new FullCluster()
+// A full cache evicts keys to replace the copies of a crashed member only after `maxAbsenceMs`.
+const cluster = new FullCluster({ 'max-absence-ms': '30000' })
 const { cache, processes } = cluster
 const clients = new Map<Process, JackdawClient>()
 /** By member: the highest ratio of allocated memory to the limit in this phase. */
