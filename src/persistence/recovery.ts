@@ -32,12 +32,13 @@ import { decodeDelta } from '../model/delta-codec.ts'
 import { Entry } from '../model/entry.ts'
 import { decodeEntry } from '../model/entry-codec.ts'
 import { EntryHandle } from '../model/entry-handle.ts'
-import { decodeRule, type InvalidationRule } from '../model/invalidation-rule.ts'
+import { decodeRule } from '../model/invalidation-rule.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../model/request-batch.ts'
 import { SLOT_COUNT, slotOf } from '../model/slot.ts'
 import { SlotSet } from '../model/slot-set.ts'
 import { DATABASES } from '../model/stored-key.ts'
-import { decodeTagRules, type TagRule } from '../model/tags.ts'
+import { decodeTagRules } from '../model/tags.ts'
+import type { Store } from '../store/index.ts'
 import type { Disk, DiskResult, FileSizes } from './disk.ts'
 import { anyNumberOf, fileNumberOf, numberOf, PART, resemblesData } from './file-names.ts'
 import { Holds } from './holds.ts'
@@ -88,22 +89,21 @@ const MIN_SPARE_BYTES = 1024 * 1024
 const MIN_SLOTS = SLOT_COUNT / 64
 const SWEEP_STEPS = 1024
 
-type StoreFigure = 'maxBytes' | 'evictedTotal' | 'expiredTotal'
-
 /** The methods of the store that recovery uses. */
-export interface RecoveredStore {
-  apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle, delta?: Delta): string
-  peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
-  lookUpBatch(batch: RequestBatch): void
-  handleAt(batch: RequestBatch, i: number, nowMs: number, handle: EntryHandle): boolean
-  drop(key: Buffer, start: number, end: number, version: Entry): boolean
-  dropSlot(slot: number, most: number): number
-  stats(): Readonly<Record<StoreFigure, number>>
-  sweep(nowMs: number, maxSteps: number, mayDrop: () => boolean): boolean
-  setMaxMemory(bytes: number): void
-  invalidate(rule: InvalidationRule, nowMs: number): boolean
-  invalidateTags(rules: readonly TagRule[], nowMs: number): void
-}
+export type RecoveredStore = Pick<
+  Store,
+  | 'apply'
+  | 'peek'
+  | 'lookUpBatch'
+  | 'handleAt'
+  | 'drop'
+  | 'dropSlot'
+  | 'stats'
+  | 'sweep'
+  | 'setMaxMemory'
+  | 'invalidate'
+  | 'invalidateTags'
+>
 
 export interface Recovered {
   /** Number of applied records. */

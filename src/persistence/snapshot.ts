@@ -10,12 +10,10 @@
 
 import type { Background } from '../lib/background.ts'
 import type { Clock } from '../lib/clock.ts'
-import type { AtomicUnit } from '../model/atomic-unit.ts'
 import type { Entry } from '../model/entry.ts'
-import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN } from '../model/slot.ts'
 import type { SlotSet } from '../model/slot-set.ts'
-import type { TagRule } from '../model/tags.ts'
+import type { Store } from '../store/index.ts'
 import type { Disk, DiskDone, DiskFile } from './disk.ts'
 import { PART } from './file-names.ts'
 import { BATCH_BYTES, BATCH_HEADER_BYTES, BatchWriter, fileHeader, type Owner } from './records.ts'
@@ -42,14 +40,7 @@ const MAX_WAITING_BYTES = 2 * 1024 * 1024
 /** How often a snapshot that waits at a held slot checks whether the slot is released. */
 const HELD_RETRY_MS = 100
 
-export interface LoggedStore {
-  readonly unit: AtomicUnit
-  scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean, mostHidden?: number): number | null
-  readonly hasHiddenEntries: boolean
-  stats(): { readonly bytes: number; readonly allocatedBytes: number; readonly maxBytes: number }
-  readonly rules: Iterable<InvalidationRule>
-  readonly tagRules: { after(number: number): readonly TagRule[] }
-}
+export type LoggedStore = Pick<Store, 'unit' | 'scanSlot' | 'hasHiddenEntries' | 'stats' | 'rules' | 'tagRules'>
 
 export interface SnapshotParts {
   readonly clock: Clock

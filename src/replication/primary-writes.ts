@@ -11,10 +11,10 @@ import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import { EventCode } from '../model/key-event.ts'
 import { KeySampler } from '../model/key-sampler.ts'
 import { isSharded, SLOT_COUNT, UNSHARDED_SLOT } from '../model/slot.ts'
+import type { ApplyOutcome } from '../store/index.ts'
 import type { WriteLog } from './conflicts/write-log.ts'
 import type { ChangeStream } from './core/change-stream.ts'
 import type { Context } from './core/context.ts'
-import type { ApplyResult } from './core/slot-store.ts'
 import { Role, type SlotTable } from './core/slot-table.ts'
 import type { MemoryPressure } from './memory/memory-pressure.ts'
 import type { RoutingTableBroadcast } from './ownership/routing-table.ts'
@@ -52,7 +52,7 @@ export class PrimaryWrites {
    * Stores a write in a slot that this member is primary of, and streams it to the slot's replicas.
    * The caller must already have set the entry's version.
    */
-  write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
+  write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyOutcome {
     this.sampler.note(entry.key, entry.keyStart, entry.keyEnd)
     const result = this.#replicas.write(entry, slot, handle, delta)
     if (result === 'applied') this.logWrite(entry.key, entry.keyStart, entry.keyEnd, slot)

@@ -17,13 +17,13 @@ import type { ChangeListener } from '../model/key-event.ts'
 import type { KeySampler } from '../model/key-sampler.ts'
 import type { SlotSet } from '../model/slot-set.ts'
 import { ClusterView, type Term } from '../placement/index.ts'
+import type { ApplyOutcome } from '../store/index.ts'
 import { Conflicts } from './conflicts/conflicts.ts'
 import { ChangeStream } from './core/change-stream.ts'
 import type { Context, ReplicationOptions } from './core/context.ts'
 import { Discards } from './core/discards.ts'
 import { decodeTerms } from './core/messages.ts'
 import type { PeerIdentity, PeerLink, PeerLinkEvents } from './core/peers.ts'
-import type { ApplyResult } from './core/slot-store.ts'
 import { SlotTable } from './core/slot-table.ts'
 import { Volume } from './core/volume.ts'
 import { Lifecycle } from './lifecycle.ts'
@@ -380,7 +380,7 @@ export class Replication {
    * Stores a write in a slot that this member is primary of, and streams it to the slot's replicas.
    * The caller must already have set the entry's version.
    */
-  write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
+  write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyOutcome {
     return this.#primaryWrites.write(entry, slot, handle, delta)
   }
 

@@ -7,10 +7,10 @@ import type { Logger } from '../../lib/logger.ts'
 import type { Entry } from '../../model/entry.ts'
 import type { HybridClock } from '../../model/hybrid-clock.ts'
 import type { ClusterView } from '../../placement/index.ts'
+import type { Store } from '../../store/index.ts'
 import type { ChangeStream } from './change-stream.ts'
 import type { Discards } from './discards.ts'
 import type { PeerCalls, PeerIdentity } from './peers.ts'
-import type { SlotStore } from './slot-store.ts'
 import type { SlotTable } from './slot-table.ts'
 
 /** The state of the other members, as replication needs it. `ClusterMembers` implements this. */
@@ -77,7 +77,7 @@ export interface ReplicationOptions {
   readonly clock: Clock
   readonly hybrid: HybridClock
   readonly logger: Logger
-  readonly store: SlotStore
+  readonly store: Store
   readonly calls: PeerCalls
   /**
    * Sends requests to other members, and relays them through a third member if the direct

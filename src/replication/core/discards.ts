@@ -13,8 +13,8 @@ import type { Entry } from '../../model/entry.ts'
 import { SLOT_ENTRIES_PER_TURN } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, MAX_COUNTER, type Stamp } from '../../model/version.ts'
+import type { Store } from '../../store/index.ts'
 import { DELETED_ENTRIES_PER_TURN } from '../options.ts'
-import type { SlotStore } from './slot-store.ts'
 
 export interface Selection {
   readonly selects: (entry: Entry) => boolean
@@ -48,13 +48,13 @@ const ALL: Selection = { selects: () => true }
 export class Discards {
   /** The slots whose entries are still being removed. Callers must not modify this set. */
   readonly slots = new SlotSet()
-  readonly #store: SlotStore
+  readonly #store: Store
   /** For each slot: the removals of entries that have not finished, oldest first. */
   readonly #pending = new Map<number, Discard[]>()
   #examinedInTurn = 0
   readonly #continueSoon: () => void
 
-  constructor({ clock, store }: { readonly clock: Clock; readonly store: SlotStore }) {
+  constructor({ clock, store }: { readonly clock: Clock; readonly store: Store }) {
     this.#store = store
     this.#continueSoon = coalesced(clock, 'soon', () => {
       this.#examinedInTurn = 0

@@ -22,9 +22,10 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import { forEachRange, type RangeEnd, sameUntil } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'
+import type { ApplyOutcome } from '../../store/index.ts'
 import type { Context } from '../core/context.ts'
 import type { PeerIdentity } from '../core/peers.ts'
-import { type ApplyResult, digestOf } from '../core/slot-store.ts'
+import { digestOf } from '../core/slot-store.ts'
 import { addToGroup } from '../core/slot-table.ts'
 import type { Evictions } from '../memory/evictions.ts'
 import {
@@ -170,7 +171,7 @@ export class Replicas {
    * The caller must already have set the entry's version. `delta`, if given, is the command that
    * derived the new value from the previous one, which can be sent in place of a large value.
    */
-  write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
+  write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyOutcome {
     // If this member has no peers, the slot's list of replicas is not read, because that read
     // usually misses the CPU cache.
     const replicas = this.#senders.size === 0 ? NOBODY : this.of(slot)
