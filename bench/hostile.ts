@@ -7,6 +7,7 @@
 import { setMaxListeners } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { readMachine } from '../src/config/machine.ts'
 import { readOptions } from '../src/config/options.ts'
 import { freePorts } from '../test/support/free-ports.ts'
@@ -22,7 +23,7 @@ import type { ServerProcess } from './server-process.ts'
 import { jackdawMembers } from './servers.ts'
 import { temporaryFolder } from './temporary-folder.ts'
 
-const BUNDLE = new URL('../scripts/bundle.ts', import.meta.url).pathname
+const BUNDLE = fileURLToPath(new URL('../scripts/bundle.ts', import.meta.url))
 const BUNDLE_MS = 60_000
 const MIB = 2 ** 20
 const LIMITS_MIB = [512, 768, 4096]

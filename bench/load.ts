@@ -1,4 +1,6 @@
 /** Runs redis-benchmark and wrk, and parses their output. */
+
+import { fileURLToPath } from 'node:url'
 import { runProgram } from './children.ts'
 import { HOST, programPath } from './machine.ts'
 import type { ServerProcess } from './server-process.ts'
@@ -36,7 +38,7 @@ export interface HttpLoad {
   readonly connections: number
 }
 
-const PATHS_SCRIPT = new URL('paths.lua', import.meta.url).pathname
+const PATHS_SCRIPT = fileURLToPath(new URL('paths.lua', import.meta.url))
 /** A run that is slower fails. */
 const SLOWEST_PER_SECOND = 2_000
 const LATE_MS = 20_000

@@ -5,6 +5,7 @@
 import { writeFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { MALLOC_VARIABLES, NODE_FLAGS } from '../src/launcher/node-flags.ts'
 import { freePorts } from '../test/support/free-ports.ts'
 import { runProgram } from './children.ts'
@@ -12,8 +13,8 @@ import { HOST, programPath } from './machine.ts'
 import { ServerProcess, type Subject } from './server-process.ts'
 import { temporaryFolder } from './temporary-folder.ts'
 
-const MAIN = new URL('../src/main.ts', import.meta.url).pathname
-const GO_SOURCE = new URL('rivals/go-http', import.meta.url).pathname
+const MAIN = fileURLToPath(new URL('../src/main.ts', import.meta.url))
+const GO_SOURCE = fileURLToPath(new URL('rivals/go-http', import.meta.url))
 const GO_BUILD_MS = 300_000
 /** Higher than any benchmark needs, so that no entries are evicted. */
 const MAX_MEMORY_MIB = 4096

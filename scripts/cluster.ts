@@ -11,6 +11,7 @@
  * this option is empty, the entries are lost when the members end.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 
 /** Of the first member. */
@@ -104,7 +105,7 @@ function startNode(name: string, i: number): ChildProcess {
     'log-level': 'warn',
   }
   const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)
-  const child = spawn(process.execPath, [new URL('start.js', import.meta.url).pathname, ...args, ...passedOn], {
+  const child = spawn(process.execPath, [fileURLToPath(new URL('start.js', import.meta.url)), ...args, ...passedOn], {
     stdio: ['ignore', 'inherit', 'inherit'],
     // The terminal sends Ctrl-C to its process group. A second signal would end a member at once.
     detached: true,

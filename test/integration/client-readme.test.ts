@@ -58,7 +58,7 @@ function documentedOutput(example: string): string {
 test.before(async (context) => {
   context.project = await mkdtemp(join(tmpdir(), 'jackdaw-client-'))
   const env = { ...process.env, npm_config_offline: 'true', npm_config_audit: 'false' }
-  await run('sh', ['-c', install.replace('~/jackdaw/', ROOT)], { cwd: context.project, env })
+  await run('sh', ['-c', install.replace('~/jackdaw/', `'${ROOT}'`)], { cwd: context.project, env })
 })
 
 test.after(({ project }) => rm(project, { recursive: true }))

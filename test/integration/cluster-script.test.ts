@@ -1,6 +1,7 @@
 /** `npm run cluster` on separate ports. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePorts } from '../support/free-ports.ts'
@@ -10,7 +11,7 @@ const test = suite('npm run cluster')
 
 /** The script uses so many ports, beginning with the base port. */
 const PORTS = 160
-const SCRIPT = new URL('../../scripts/cluster.ts', import.meta.url).pathname
+const SCRIPT = fileURLToPath(new URL('../../scripts/cluster.ts', import.meta.url))
 
 test('a killed member can be started again, and closing the terminal ends all members', async () => {
   const [basePort] = await freePorts(PORTS)

@@ -7,6 +7,7 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -17,7 +18,7 @@ import { until } from '../support/until.ts'
 
 const test = skipIf(whyNoNetwork() ?? missing('curl', 'redis-cli'), suite('integration: first steps'))
 
-const ROOT = new URL('../../', import.meta.url).pathname
+const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 /** A block with such a command starts the server for the blocks after it. */
 const SERVER = /npm start|npm run cluster/
 

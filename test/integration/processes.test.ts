@@ -4,6 +4,7 @@
  */
 import { execFile } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -100,7 +101,7 @@ test('three members lose no key when one is killed and all are rolled, and the r
 })
 
 test('invalid options exit with 2 and a message, and --help prints all options', async () => {
-  const main = new URL('../../src/main.ts', import.meta.url).pathname
+  const main = fileURLToPath(new URL('../../src/main.ts', import.meta.url))
   const run = promisify(execFile)
   const refused = await run(process.execPath, [main, '--max-key-bytes=0']).then(
     () => null,

@@ -4,6 +4,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { kill, startLoneMember, stop } from '../support/lone-member.ts'
@@ -11,7 +12,7 @@ import { until } from '../support/until.ts'
 
 const test = suite('stop signals')
 
-const MAIN = new URL('../../src/main.ts', import.meta.url).pathname
+const MAIN = fileURLToPath(new URL('../../src/main.ts', import.meta.url))
 const SIGNAL_WATCH = new URL('../support/fixtures/signal-watch.fixture.ts', import.meta.url).href
 
 /** Starts a member on free ports that writes to its log before it starts. */

@@ -7,6 +7,7 @@ import { createServer as createHttp2Server } from 'node:http2'
 import type { AddressInfo, Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { buffer, json } from 'node:stream/consumers'
+import { fileURLToPath } from 'node:url'
 import { Redis } from 'ioredis'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -98,7 +99,7 @@ test('the bundle exports with protobuf and gRPC, stops without its collector, an
   const folder = mkdtempSync(`${tmpdir()}/jackdaw-bundle-`)
   const main = `${folder}/dist/main.js`
   try {
-    execFileSync(process.execPath, [new URL('../../scripts/bundle.ts', import.meta.url).pathname, folder], {
+    execFileSync(process.execPath, [fileURLToPath(new URL('../../scripts/bundle.ts', import.meta.url)), folder], {
       stdio: 'pipe',
     })
     for (const [protocol, receiver] of [

@@ -4,6 +4,7 @@
  */
 import { once } from 'node:events'
 import { connect } from 'node:http2'
+import { fileURLToPath } from 'node:url'
 import {
   type Client,
   credentials,
@@ -100,7 +101,7 @@ test('every route needs a login, except probes and documentation', () =>
 
 test('every gRPC method needs a login, except health and reflection', () =>
   withGrpc({ access: accessWith(USERS) }, async ({ port }) => {
-    const root = new URL('../../', import.meta.url).pathname
+    const root = fileURLToPath(new URL('../../', import.meta.url))
     const own = ['cache', 'cluster'].map((name) => `${root}proto/jackdaw/${name}/v1/${name}.proto`)
     const files = [...own, `${root}test/support/fixtures/health.proto`]
     const packages = loadPackageDefinition(loadSync(files))

@@ -4,11 +4,12 @@
  */
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { fileURLToPath } from 'node:url'
 import { NODE_FLAGS } from '../../src/launcher/node-flags.ts'
 import { freePorts } from './free-ports.ts'
 import { PATIENCE_MS, until } from './until.ts'
 
-const MAIN = new URL('../../src/main.ts', import.meta.url).pathname
+const MAIN = fileURLToPath(new URL('../../src/main.ts', import.meta.url))
 
 export interface LoneMemberSettings {
   /** The program. Default: `src/main.ts`. */

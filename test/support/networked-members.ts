@@ -4,13 +4,14 @@
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import type { ClusterReport } from '../../src/cache/cache.ts'
 import { NODE_FLAGS } from '../../src/launcher/node-flags.ts'
 import type { Network } from './namespaces.ts'
 import { PATIENCE_MS, until } from './until.ts'
 
-const MAIN = new URL('../../src/main.ts', import.meta.url).pathname
+const MAIN = fileURLToPath(new URL('../../src/main.ts', import.meta.url))
 /** A suspended member does not respond, so requests need a short timeout. */
 const ASK_MS = 2_000
 

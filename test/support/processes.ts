@@ -4,13 +4,14 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { fileURLToPath } from 'node:url'
 import type { ClusterReport } from '../../src/cache/cache.ts'
 import { NODE_FLAGS } from '../../src/launcher/node-flags.ts'
 import { freePorts } from './free-ports.ts'
 import type { Network } from './namespaces.ts'
 import { until } from './until.ts'
 
-const MAIN = new URL('../../src/main.ts', import.meta.url).pathname
+const MAIN = fileURLToPath(new URL('../../src/main.ts', import.meta.url))
 /** `http`, `gossip`, `peer`, `admin`, `resp`, `text`, `grpc` and `cluster` of one member. */
 const PORTS_EACH = 8
 

@@ -3,13 +3,15 @@
  * the name of the image differ. The README installs an Ingress without a host, so this scenario
  * runs before the installation of the others.
  */
+
+import { fileURLToPath } from 'node:url'
 import { checkedScript, requireFortioSuccess, shellBlocks } from '../../support/shell-blocks.ts'
 import { run } from '../command.ts'
 import type { Context, Scenario } from '../scenario.ts'
 
 const IMAGE = 'jackdaw:dev'
 const BLOCK_TIMEOUT_MS = 300_000
-const ROOT = new URL('../../../', import.meta.url).pathname
+const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 
 export const documentedCommands: Scenario = {
   name: 'the commands of the README and of the page on installation work',

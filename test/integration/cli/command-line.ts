@@ -1,9 +1,10 @@
 /** Runs `jackdaw` as a process without a terminal. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { fileURLToPath } from 'node:url'
 import { PATIENCE_MS } from '../../support/until.ts'
 
-const MAIN = new URL('../../../src/cli/main.ts', import.meta.url).pathname
+const MAIN = fileURLToPath(new URL('../../../src/cli/main.ts', import.meta.url))
 
 export interface Ended {
   readonly code: number | null

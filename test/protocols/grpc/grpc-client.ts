@@ -1,4 +1,6 @@
 /** A gRPC client generated from a proto file, with promises. */
+
+import { fileURLToPath } from 'node:url'
 import {
   type Client,
   credentials,
@@ -11,7 +13,7 @@ import {
 import { loadSync } from '@grpc/proto-loader'
 import { PATIENCE_MS } from '../../support/until.ts'
 
-const root = new URL('../../../', import.meta.url).pathname
+const root = fileURLToPath(new URL('../../../', import.meta.url))
 const OPTIONS = { keepCase: true, longs: Number, enums: String, defaults: true, oneofs: true }
 
 /** Status code, message and stable code of an error. */

@@ -5,6 +5,7 @@ import { connect as connectHttp2 } from 'node:http2'
 import { createRequire } from 'node:module'
 import { connect as connectTcp } from 'node:net'
 import { dirname, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { status } from '@grpc/grpc-js'
 import { loadFileDescriptorSetFromBuffer } from '@grpc/proto-loader'
 import { suite } from 'uvu'
@@ -48,7 +49,7 @@ function descriptorSet(files: readonly Buffer[]): Buffer {
 }
 
 function health({ connect }: Running): GrpcClient {
-  return connect(HEALTH, new URL('../../support/fixtures/health.proto', import.meta.url).pathname)
+  return connect(HEALTH, fileURLToPath(new URL('../../support/fixtures/health.proto', import.meta.url)))
 }
 
 test('a health check returns the current readiness for the server and each service', () => {
