@@ -1,7 +1,7 @@
 /**
  * The public interface of access: users, what they may do, and the log of logins and refusals.
  */
-export { AccessControl, DEFAULT_USER, isSameMachine } from './access-control.ts'
+export { AccessControl, type AccessControlOptions, DEFAULT_USER, isSameMachine } from './access-control.ts'
 export { parseUsers } from './acl-file.ts'
 export type { AccessCounters, LoggedClient, ProtocolName } from './audit-log.ts'
 export { CATEGORIES, type Category, CommandIndex, type CommandPermission } from './command-index.ts'

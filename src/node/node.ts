@@ -16,7 +16,7 @@ import {
   Database,
   type Limits,
 } from '../cache/index.ts'
-import { AckMode } from '../cache/operation.ts'
+import type { AckMode } from '../cache/operation.ts'
 import type { Discovery, DiscoverySnapshot } from '../discovery/index.ts'
 import { Background } from '../lib/background.ts'
 import { type Clock, type Timer, untilNext } from '../lib/clock.ts'
@@ -72,8 +72,8 @@ export interface NodeOptions extends ClusterMembersOptions {
   /** The addresses at which other members reach this one, for gossip and for streams. */
   readonly gossipAddress: Address
   readonly peerAddress: Address
-  /** Clients reach each member at `NAME.DOMAIN`. Default: at the host of its gossip address. */
-  readonly advertiseDomain?: string | null
+  /** Clients reach each member at `NAME.DOMAIN`. `null`: at the host of its gossip address. */
+  readonly advertiseDomain: string | null
   /**
    * What a member does while it cannot reach a majority: `serve` still accepts writes, and `refuse`
    * rejects them.
@@ -81,9 +81,8 @@ export interface NodeOptions extends ClusterMembersOptions {
   readonly partition: 'serve' | 'refuse'
   /**
    * A bit mask of the databases that are not sharded. The setting applies to the whole process.
-   * Default: 0.
    */
-  readonly unshardedDatabases?: number
+  readonly unshardedDatabases: number
   readonly podUid: string
   readonly zone: string
   readonly maxMemoryBytes: number
@@ -92,14 +91,11 @@ export interface NodeOptions extends ClusterMembersOptions {
   readonly forwardTimeoutMs: number
   /**
    * The default limit for the staleness of reads from a replica, in ms. It applies to requests
-   * whose client sets no limit. If omitted, it is 0, so that only the primary serves reads.
+   * whose client sets no limit. With 0, only the primary serves reads.
    */
-  readonly maxStaleMs?: number
-  /**
-   * The default acknowledgement mode, for writes whose client names none. If omitted, it is
-   * `AckMode.Local`.
-   */
-  readonly ack?: AckMode | undefined
+  readonly maxStaleMs: number
+  /** The default acknowledgement mode, for writes whose client names none. */
+  readonly ack: AckMode
   /**
    * Minimum age of a tombstone before it is purged. Within this time, a repeated or delayed write
    * cannot undo the deletion. Default: `TOMBSTONE_MS`.
@@ -186,7 +182,7 @@ export class Node {
   #closed = false
 
   constructor(options: NodeOptions, parts: NodeParts) {
-    setUnshardedDatabases(options.unshardedDatabases ?? 0)
+    setUnshardedDatabases(options.unshardedDatabases)
     this.#options = options
     this.#parts = parts
     const { clock, random, logger } = parts
@@ -298,7 +294,7 @@ export class Node {
       () => this.#wake(),
     )
     this.#clusterInfo = new NodeClusterInfo({
-      advertiseDomain: options.advertiseDomain ?? null,
+      advertiseDomain: options.advertiseDomain,
       membership: this.#membership,
       replication: this.#replication,
       leaving: () => this.#leaving,
@@ -335,8 +331,8 @@ export class Node {
       name: () => options.name,
       limits: options.limits,
       forwardTimeoutMs: options.forwardTimeoutMs,
-      maxStaleMs: options.maxStaleMs ?? 0,
-      ack: options.ack ?? AckMode.Local,
+      maxStaleMs: options.maxStaleMs,
+      ack: options.ack,
     })
     this.cache = new Database(this.#cache)
   }

@@ -19,6 +19,7 @@ import { type Recovered, type RecoveredStore, Recovery, refuseMalformed } from '
 import type { LoggedStore } from './snapshot.ts'
 
 export type { DiskLogStats as PersistenceStats } from './disk-log.ts'
+export type { Owner } from './records.ts'
 
 export interface PersistenceParts {
   readonly clock: Clock

@@ -13,6 +13,7 @@ import {
   SignedExchanges,
   SignedPackets,
   Swim,
+  type SwimParts,
 } from '../membership/index.ts'
 import { TcpExchanges } from '../transport/tcp.ts'
 import { UdpPackets } from '../transport/udp.ts'
@@ -101,7 +102,7 @@ export class Gossip {
       events,
       unsignedTotal,
       keysDiffer,
-    })
+    } satisfies Required<SwimParts>)
   }
 
   async close(): Promise<void> {

@@ -7,7 +7,7 @@ import { getHeapStatistics } from 'node:v8'
 import type { AccessControl } from '../access/index.ts'
 import type { Cache } from '../cache/index.ts'
 import type { Options } from '../config/index.ts'
-import { ClientMemory } from '../connections/client-memory.ts'
+import { ClientMemory, type ClientMemoryLimits } from '../connections/client-memory.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import { type Random, randomBelow } from '../lib/random.ts'
@@ -15,10 +15,16 @@ import type { ProtocolPorts } from '../model/client-ports.ts'
 import type { Metrics } from '../observability/index.ts'
 import type { RequestLog } from '../observability/request-log.ts'
 import type { AskTop } from '../observability/top/top-report.ts'
-import { GrpcServer } from '../protocols/grpc/index.ts'
+import { GrpcServer, type GrpcServerOptions } from '../protocols/grpc/index.ts'
 import { HttpServer, type HttpServerOptions } from '../protocols/http/index.ts'
-import { type InfoSection, type RedisSettings, RespServer, type Snapshots } from '../protocols/resp/index.ts'
-import { TextServer } from '../protocols/text/index.ts'
+import {
+  type InfoSection,
+  type RedisSettings,
+  RespServer,
+  type RespServerOptions,
+  type Snapshots,
+} from '../protocols/resp/index.ts'
+import { TextServer, type TextServerOptions } from '../protocols/text/index.ts'
 import { type OutputBytes, type ProtocolStats, registerProtocolMetrics } from './metrics/protocols.ts'
 import type { ProtocolTls } from './protocol-tls.ts'
 
@@ -111,7 +117,7 @@ export class ProtocolServers {
         totalBytes: maxInputBytes,
         socketBytes: spareBytes * SOCKET_SHARE,
         executionBytes: Math.min(2 * maxInputBytes, spareBytes * EXECUTION_SHARE),
-      },
+      } satisfies Required<ClientMemoryLimits>,
       clock,
       logger,
     )
@@ -147,7 +153,7 @@ export class ProtocolServers {
       tls: tls.ports.resp,
       clusterTls: tls.ports.cluster,
       observe: observe.resp,
-    })
+    } satisfies Required<RespServerOptions>)
     this.#http = new HttpServer({
       ...common,
       idleTimeoutMs: idleTimeoutMs === 0 ? HTTP_IDLE_MS : idleTimeoutMs,
@@ -160,9 +166,18 @@ export class ProtocolServers {
       maxBodyBytes,
       tls: tls.ports.http,
       observe: observe.http,
-    })
-    this.#text = new TextServer({ ...common, tls: tls.ports.text, observe: observe.text })
-    this.#grpc = new GrpcServer({ ...common, tls: tls.ports.grpc, ready: () => ready().ok, observe: observe.grpc })
+    } satisfies Required<HttpServerOptions>)
+    this.#text = new TextServer({
+      ...common,
+      tls: tls.ports.text,
+      observe: observe.text,
+    } satisfies Required<TextServerOptions>)
+    this.#grpc = new GrpcServer({
+      ...common,
+      tls: tls.ports.grpc,
+      ready: () => ready().ok,
+      observe: observe.grpc,
+    } satisfies Required<GrpcServerOptions>)
   }
 
   /**

@@ -5,10 +5,14 @@
  * A stop takes these steps: readiness ends, and responses ask clients to reconnect. Requests are
  * still served while the slots are transferred. Then the listeners close, and the other members are
  * told that this one has left.
+ *
+ * Some parts have optional settings, for their tests. This folder passes them with
+ * `satisfies Required<...>`, so that a forgotten option is a type error.
  */
-import { ACK_MODES } from '../cache/operation.ts'
+import { ACK_MODES, type AckMode } from '../cache/operation.ts'
 import { type ContainerMemory, databaseBits, type Options, type OtlpProtocol } from '../config/index.ts'
 import { type Discovery, DnsDiscovery, ownHosts, StaticDiscovery, systemResolver } from '../discovery/index.ts'
+import type { KubernetesDiscoveryOptions } from '../discovery/kubernetes.ts'
 import { formatAddress } from '../lib/address.ts'
 import type { Clock } from '../lib/clock.ts'
 import { garbage, processHeap } from '../lib/garbage.ts'
@@ -22,12 +26,12 @@ import { Metrics } from '../observability/index.ts'
 import { type Counters, Monitor, Top } from '../observability/overview/index.ts'
 import { RequestLog } from '../observability/request-log.ts'
 import type { Tracing } from '../observability/tracing.ts'
-import { Persistence } from '../persistence/index.ts'
+import { type Owner, Persistence } from '../persistence/index.ts'
 import { AdminServer, type ProbeResult } from '../protocols/http/index.ts'
 import { checkCopies } from '../replication/index.ts'
 import { GrpcStreams } from '../transport/grpc.ts'
 import { httpOrigin } from './banner.ts'
-import { Gossip } from './gossip-port.ts'
+import { Gossip, type GossipOptions } from './gossip-port.ts'
 import { hostForMembers, MemberKeys } from './member-keys.ts'
 import { describeProcess, registerMissMetrics, registerNodeMetrics, registerSizeMetrics } from './metrics/node.ts'
 import { registerPersistenceMetrics } from './metrics/persistence.ts'
@@ -48,8 +52,8 @@ export interface ServerParts {
   readonly container: ContainerMemory
   /** Number of log lines that could not be written. */
   readonly lostLogLines: () => number
-  /** How spans are exported. Default: tracing is off. */
-  readonly otlpProtocol?: OtlpProtocol | null
+  /** How spans are exported. `null`: tracing is off. */
+  readonly otlpProtocol: OtlpProtocol | null
   /** Called when a newer process with the same name runs, so that this one must exit. */
   readonly replaced: () => void
   /**
@@ -142,7 +146,7 @@ export class Server {
         limits: { maxKeyBytes: options.maxKeyBytes, maxValueBytes: options.maxValueBytes },
         forwardTimeoutMs: options.forwardTimeoutMs,
         maxStaleMs: options.maxStaleMs,
-        ack: ACK_MODES.get(options.ack),
+        ack: ACK_MODES.get(options.ack) as AckMode,
         unshardedDatabases: databaseBits(options.unshardedDatabases),
         partition: options.partition,
         startWaitMs: options.startWaitMs,
@@ -377,7 +381,13 @@ async function openSockets(options: Options, { clock, random, logger }: ServerPa
   if (host !== options.host)
     logger.info({ host }, 'there is a login but no member key: only members on this machine can join')
   const gossip = await Gossip.open(
-    { host, port: options.gossipPort, clusterId, unshardedDatabases, keys: keys.gossip },
+    {
+      host,
+      port: options.gossipPort,
+      clusterId,
+      unshardedDatabases,
+      keys: keys.gossip,
+    } satisfies Required<GossipOptions>,
     { clock, random, logger },
   )
   const streams = new GrpcStreams(clock, keys.streams)
@@ -396,7 +406,7 @@ async function openPersistence(
   { clock, logger }: ServerParts,
 ): Promise<Persistence> {
   const runsAlone = discovery === 'none'
-  const owner = { clusterId, name, unshardedDatabases: databaseBits(unshardedDatabases), runsAlone }
+  const owner: Required<Owner> = { clusterId, name, unshardedDatabases: databaseBits(unshardedDatabases), runsAlone }
   const parts = { background: node.background, checkCopies, clock, logger, store: node.store }
   const options = { sync: persistSync, loadsOutdated: partition === 'refuse' }
   const persistence = await Persistence.open(path, owner, options, parts).catch((error: Error) => {
@@ -460,5 +470,5 @@ async function openDiscovery(options: Options, { clock, random, logger }: Server
     primaryLabel: options.kubernetesPrimaryLabel ?? undefined,
     selfUid: options.podUid ?? '',
     gossipPort: options.gossipPort,
-  })
+  } satisfies Required<KubernetesDiscoveryOptions>)
 }

@@ -2,7 +2,7 @@
  * Users: the access control of a member, with the users from its options. A changed file takes
  * effect within two seconds; a file with an error has no effect.
  */
-import { AccessControl, CommandIndex, parseUsers, type User } from '../access/index.ts'
+import { AccessControl, type AccessControlOptions, CommandIndex, parseUsers, type User } from '../access/index.ts'
 import type { Options } from '../config/index.ts'
 import type { Clock } from '../lib/clock.ts'
 import { readFileBounded, watchFiles } from '../lib/file-watcher.ts'
@@ -43,7 +43,7 @@ export async function openAccess(
     protectedMode: protectedMode === 'on',
     allowedHosts: allowedHosts.split(','),
     read,
-  })
+  } satisfies Required<AccessControlOptions>)
   if (password !== null) access.replace(parse(password.text))
   if (path === null) return access
   const file = {

@@ -1,6 +1,7 @@
 /** Nodes with discovery by DNS: the first one starts alone, and later ones join. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { AckMode } from '../../src/cache/operation.ts'
 import { DnsDiscovery, type DnsResolver } from '../../src/discovery/index.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -49,6 +50,10 @@ class Scene {
         evictionPolicy: 'allkeys-lru',
         limits: { maxKeyBytes: 1024, maxValueBytes: 2 ** 20 },
         forwardTimeoutMs: 5000,
+        advertiseDomain: null,
+        unshardedDatabases: 0,
+        maxStaleMs: 0,
+        ack: AckMode.Local,
         partition: 'serve',
         startWaitMs: 30_000,
         maxAbsenceMs: 600_000,

@@ -4,6 +4,7 @@
  * are functions of the test that call the cache of a node.
  */
 
+import { AckMode } from '../../src/cache/operation.ts'
 import { type Logger, SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { type KeyRing, SignedExchanges, SignedPackets, Swim } from '../../src/membership/index.ts'
@@ -153,6 +154,10 @@ export class Cluster {
         evictionPolicy: 'allkeys-lhd',
         limits: { maxKeyBytes: 1024, maxValueBytes: 1024 * 1024 },
         forwardTimeoutMs: 5000,
+        advertiseDomain: null,
+        unshardedDatabases: 0,
+        maxStaleMs: 0,
+        ack: AckMode.Local,
         partition,
         startWaitMs: 30_000,
         maxAbsenceMs: 600_000,

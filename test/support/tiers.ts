@@ -30,6 +30,7 @@ export const ALSO_QUICK = [
   'test/simulation/collections.test.ts',
   'test/simulation/conflicts.test.ts',
   'test/simulation/copies.test.ts',
+  'test/simulation/readiness.test.ts',
   'test/simulation/topology.test.ts',
   'test/integration/processes.test.ts',
   'test/integration/allocation.test.ts',
