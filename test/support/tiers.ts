@@ -109,6 +109,7 @@ export const ALSO_CI = [
   'test/integration/sorted-set-differential.test.ts',
   'test/integration/stock-clients.test.ts',
   'test/integration/stream-differential.test.ts',
+  'test/integration/varnish.test.ts',
   'test/namespaces/history.test.ts',
 ]
 

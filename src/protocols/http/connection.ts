@@ -28,7 +28,7 @@ import { RequestParser } from './wire/parser.ts'
 import type { HttpRequest } from './wire/request.ts'
 import { RequestBody } from './wire/request-body.ts'
 import type { ResponseBuffer, ResponseSink } from './wire/response-buffer.ts'
-import { contentTypeLines, type HeadEndings, headerLine, statusLine } from './wire/response-head.ts'
+import { contentTypeLines, type HeadEndings, headerLine, NO_CACHE_LINE, statusLine } from './wire/response-head.ts'
 
 /** The settings and buffers that all connections of one listener share. */
 export interface ConnectionContext {
@@ -123,7 +123,7 @@ export class HttpConnection implements FlowConnection, ResponseSink {
   /** True while the client waits for `100 Continue` before it sends its body. */
   #expectsContinue = false
   /** The header lines that `header()` has collected for the current response. */
-  #headers = ''
+  #headers = NO_CACHE_LINE
   /**
    * How the body of a streamed response is sent: in chunks, unframed until the connection closes
    * (HTTP/1.0), or not at all (HEAD). `null` if no stream is in progress.
@@ -196,8 +196,9 @@ export class HttpConnection implements FlowConnection, ResponseSink {
     this.#proceed()
   }
 
-  /** Adds a header to the current response. */
+  /** Adds a header to the current response. `cache-control` replaces the default. */
   header(name: string, value: string): void {
+    if (name === 'cache-control') this.#headers = this.#headers.replace(NO_CACHE_LINE, '')
     this.#headers += headerLine(name, value)
   }
 
@@ -443,7 +444,7 @@ export class HttpConnection implements FlowConnection, ResponseSink {
     // or a new request.
     if (state !== 'open' || this.#expectsContinue) this.request.keepAlive = false
     const head = statusLine(status) + this.#headers + lines + endings.get(this.request.keepAlive)
-    this.#headers = ''
+    this.#headers = NO_CACHE_LINE
     return head
   }
 

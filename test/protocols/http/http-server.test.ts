@@ -378,4 +378,15 @@ test('an internal error is 500 without details', async ({ port, cache }) => {
   assert.not.match(answer.text, 'secret')
 })
 
+test('a proxy may reuse no response without validation, except the files of /docs', async ({ port, cache }) => {
+  cache.put('k', 'v')
+  const paths = ['/get/k', '/get/none', '/docs/start.js', '/v1/k', '/keys/k', '/search', '/', '/ready', '/console']
+  const requests = [...paths, '/nowhere'].map((path) => `GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`)
+  const responses = await raw(port, requests.join(''), 'route_not_found')
+  assert.equal(
+    responses.match(/(?<=^cache-control: ).*/gm),
+    requests.map((request) => (request.includes('/docs/') ? 'public, max-age=3600' : 'no-cache')),
+  )
+})
+
 test.run()

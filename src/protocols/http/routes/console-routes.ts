@@ -171,11 +171,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: [],
-      handle: (exchange) =>
-        exchange
-          .header('content-security-policy', POLICY)
-          .header('cache-control', 'no-cache')
-          .send(200, HTML_TYPE, PAGE),
+      handle: (exchange) => exchange.header('content-security-policy', POLICY).send(200, HTML_TYPE, PAGE),
     },
     {
       method: 'GET',
@@ -305,9 +301,6 @@ async function sendFile(exchange: Exchange, folder: string): Promise<void> {
   const name = exchange.pathParameter
   const type = ASSETS.get(name)
   if (type === undefined) throw new CacheError('ROUTE_NOT_FOUND', `the files are ${FILES.join(', ')}`)
-  // `no-cache` makes browsers request the file again, so they get the new one after an update of
-  // the server.
-  exchange.header('cache-control', 'no-cache')
   exchange.send(200, type, await readFile(join(folder, name)))
 }
 

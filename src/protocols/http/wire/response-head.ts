@@ -8,6 +8,12 @@ const STATUS_LINES = new Map(
 const PRINTABLE = /^[\t\x20-\x7e]*$/
 const NOT_IN_VALUE = /[^\t\x20-\x7e]+/g
 
+/**
+ * The default of all responses. Without it, a proxy may choose a lifetime for values and misses
+ * (RFC 9111, section 4.2.2). Unlike `no-store`, it allows validation with an entity tag.
+ */
+export const NO_CACHE_LINE = 'cache-control: no-cache\r\n'
+
 export function statusLine(status: number): string {
   return STATUS_LINES.get(status) ?? `HTTP/1.1 ${status} \r\n`
 }
