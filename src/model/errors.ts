@@ -144,7 +144,7 @@ export const ERRORS = {
     'The pattern needs too many comparisons for a long key or item. Use a simpler pattern.',
   ),
   BODY_TOO_LARGE: row(413, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'The request body is larger than `maxBodyBytes`.'),
-  MEDIA_TYPE_UNSUPPORTED: row(415, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'The route does not accept this content type.'),
+  MEDIA_TYPE_UNSUPPORTED: row(415, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'The body must not have a content encoding.'),
   REQUEST_TIMEOUT: row(
     408,
     'ERR',

@@ -182,7 +182,7 @@ test('HEAD returns the headers of GET without a body', async ({ port, cache }) =
   assert.is((await call(port, '/get/none', { method: 'HEAD' })).status, 404)
 })
 
-test('JSON bodies are accepted with the common content types only', async ({ port, cache }) => {
+test('JSON bodies are accepted with any content type', async ({ port, cache }) => {
   const types = [
     undefined,
     'application/json',
@@ -190,6 +190,8 @@ test('JSON bodies are accepted with the common content types only', async ({ por
     'Application/JSON',
     'application/x-www-form-urlencoded',
     'text/plain',
+    'application/octet-stream',
+    'nonsense',
   ]
   for (const type of types) {
     cache.held.clear()
@@ -200,15 +202,6 @@ test('JSON bodies are accepted with the common content types only', async ({ por
     assert.is(`${set.status} ${set.text}`, '200 {"set":1}', type)
     assert.is(cache.held.size, 1)
   }
-  cache.held.clear()
-  for (const type of ['application/xml', 'multipart/form-data; boundary=x', 'nonsense', 'application/jsonp']) {
-    assert.is(
-      errorOf(await call(port, '/set', { body: '{"a":1}', headers: { 'content-type': type } })),
-      '415 media_type_unsupported',
-      type,
-    )
-  }
-  assert.is(cache.held.size, 0)
 })
 
 test('a byte order mark is ignored in JSON and kept in plain text', async ({ port, cache }) => {
@@ -354,7 +347,7 @@ test('responses are counted by route and status, with their latency', async ({ p
   await call(port, '/get/k')
   await call(port, '/get/none')
   await call(port, '/set', { body: '{"a":1}' })
-  await call(port, '/set', { body: 'x', headers: { 'content-type': 'image/png' } })
+  await call(port, '/set', { body: 'x', headers: { 'content-encoding': 'gzip' } })
   await call(port, '/nowhere')
   await call(port, '/')
   const { requestsTotal } = server.stats()

@@ -4,17 +4,9 @@ export const JSON_TYPE = 'application/json; charset=utf-8'
 export const TEXT_TYPE = 'text/plain; charset=utf-8'
 export const HTML_TYPE = 'text/html; charset=utf-8'
 export const OCTETS_TYPE = 'application/octet-stream'
-/** The wildcard media type. A route that lists it among its body types accepts every media type. */
-export const ANY_TYPE = '*/*'
 
 /** The media types in which `/get/{key}` can return a value. The first one is the default. */
 export const VALUE_FORMS = [JSON_FORM, 'text/plain', OCTETS_TYPE] as const
-
-/**
- * A request body with one of these media types is treated as having the route's default type.
- * `curl -d` sends the form type whatever the content is, and many clients send JSON as plain text.
- */
-export const DEFAULT_BODY_TYPES: readonly string[] = ['application/x-www-form-urlencoded', 'text/plain']
 
 /** Returns the type in a `Content-Type` header, in lower case and without parameters. */
 export function mediaTypeOf(header: string | undefined): string {

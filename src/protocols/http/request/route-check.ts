@@ -6,7 +6,7 @@ import { CacheError } from '../../../model/errors.ts'
 import type { HttpRoute } from '../http-stats.ts'
 import type { HttpRequest } from '../wire/request.ts'
 import { LEASE, LEASE_TOKEN } from './lease.ts'
-import { ANY_TYPE, DEFAULT_BODY_TYPES, JSON_FORM, mediaTypeOf } from './media-type.ts'
+import { JSON_FORM, mediaTypeOf } from './media-type.ts'
 import { CACHE_TAG, IF_MATCH, IF_NONE_MATCH, type Parameter } from './parameter.ts'
 
 /** The part of a `Route` against which requests are checked. */
@@ -15,7 +15,7 @@ export interface CheckedRoute {
   readonly path: HttpRoute
   readonly permission: Permission | null
   readonly parameters: readonly Parameter<unknown>[]
-  readonly body?: { readonly types: readonly string[] }
+  readonly body?: { readonly isRaw?: boolean }
 }
 
 /**
@@ -53,10 +53,7 @@ export function refusalOfHead({ method, parameters, body }: CheckedRoute, reques
   if (request.header('content-range') !== undefined) {
     return new CacheError('REQUEST_INVALID', 'Content-Range is not supported: send the whole value in one request')
   }
-  if (body.types.includes(ANY_TYPE)) return null
-  const type = mediaTypeOf(request.header('content-type'))
-  if (type === '' || body.types.includes(type) || DEFAULT_BODY_TYPES.includes(type)) return null
-  return new CacheError('MEDIA_TYPE_UNSUPPORTED', `send ${body.types.join(' or ')}, or no content type`)
+  return null
 }
 
 /**
@@ -71,6 +68,6 @@ export function bodyOf({ body: expected }: CheckedRoute, request: HttpRequest, b
     throw new CacheError('BODY_INVALID', 'this route has no body: see /docs for its parameters')
   }
   if (body[0] !== BYTE_ORDER_MARK[0] || !BYTE_ORDER_MARK.equals(body.subarray(0, 3))) return body
-  const isJson = expected.types[0] === JSON_FORM || mediaTypeOf(request.header('content-type')) === JSON_FORM
+  const isJson = expected.isRaw !== true || mediaTypeOf(request.header('content-type')) === JSON_FORM
   return isJson ? body.subarray(3) : body
 }

@@ -24,7 +24,6 @@ export function batchRoutes(parts: RouteParts): Route[] {
   const body: RouteBody = {
     description: 'The keys.',
     required: true,
-    types: [JSON_FORM],
     contents: [{ type: JSON_FORM, schema: keys, example: ['abc-1', 'abc-2'] }],
   }
   return [

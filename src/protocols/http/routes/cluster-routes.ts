@@ -202,7 +202,6 @@ export function clusterRoutes(parts: RouteParts): Route[] {
         description:
           '`host:port` of any member. The port must be the gossip port of this member, unless both have a loopback address.',
         required: true,
-        types: [JSON_FORM],
         contents: [{ type: JSON_FORM, schema: ADDRESS_BODY, example: { address: ADDRESS_EXAMPLE } }],
       },
       responses: [

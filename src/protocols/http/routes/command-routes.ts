@@ -101,7 +101,7 @@ export function commandRoutes({ commands }: RouteParts): Route[] {
 }
 
 function bodyOf(description: string, schema: Schema, example: unknown): RouteBody {
-  return { description, required: true, types: [JSON_FORM], contents: [{ type: JSON_FORM, schema, example }] }
+  return { description, required: true, contents: [{ type: JSON_FORM, schema, example }] }
 }
 
 function responseOf(description: string, schema: Schema, example: unknown): RouteResponse {

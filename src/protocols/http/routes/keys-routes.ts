@@ -57,7 +57,6 @@ export function keysRoutes(parts: RouteParts): Route[] {
       body: {
         description: 'The key and any JSON value.',
         required: true,
-        types: [JSON_FORM],
         contents: recordContents,
       },
       responses: [
@@ -109,7 +108,6 @@ export function keysRoutes(parts: RouteParts): Route[] {
       body: {
         description: 'The value in base64, with padding.',
         required: true,
-        types: [JSON_FORM],
         contents: base64Contents,
       },
       responses: [

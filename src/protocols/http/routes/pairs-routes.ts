@@ -96,7 +96,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       description:
         'Numbers keep their digits. `{"$base64":"..."}` sets bytes. All pairs are validated before the first one is written. If some pairs then cannot be written or acknowledged, the response is an error that lists their keys.',
       parameters: [DATABASE, TTL, CACHE_TAG, ACK],
-      body: { description: 'Keys and values.', required: true, types: [JSON_FORM], contents: [ALL] },
+      body: { description: 'Keys and values.', required: true, contents: [ALL] },
       responses: [
         {
           status: 200,

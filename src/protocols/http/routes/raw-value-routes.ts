@@ -26,7 +26,7 @@ import { readBodyValue } from '../json/json-pairs.ts'
 import { writeIf } from '../request/conditional-write.ts'
 import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } from '../request/entity-tag.ts'
 import { LEASE, LEASE_TOKEN } from '../request/lease.ts'
-import { ANY_TYPE, JSON_FORM, JSON_TYPE, mediaTypeOf, OCTETS_TYPE, TEXT_TYPE } from '../request/media-type.ts'
+import { JSON_FORM, JSON_TYPE, mediaTypeOf, OCTETS_TYPE, TEXT_TYPE } from '../request/media-type.ts'
 import {
   ACK,
   CACHE_CONTROL,
@@ -81,7 +81,7 @@ export function rawValueRoutes(parts: RouteParts): Route[] {
     body: {
       description: `The value, at most ${limits.maxValueBytes} bytes.`,
       required: false,
-      types: [OCTETS_TYPE, ANY_TYPE],
+      isRaw: true,
       contents: [content],
     },
     responses: [{ status: 200, description: 'The value was stored.', contents: [OK], headers: TAG }],

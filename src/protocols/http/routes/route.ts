@@ -27,10 +27,10 @@ export interface Content {
 export interface RouteBody {
   readonly description: string
   /**
-   * The accepted media types in lower case. The first one applies if a request has no
-   * `Content-Type`, or one of `DEFAULT_BODY_TYPES`.
+   * Whether the body is bytes unless its `Content-Type` is JSON. Other bodies are read as JSON
+   * whatever their type, because tools such as curl and fortio send a type of their own.
    */
-  readonly types: readonly [string, ...string[]]
+  readonly isRaw?: boolean
   /**
    * The body formats that the OpenAPI document shows. List only one if possible, because code
    * generators handle several formats badly.

@@ -76,10 +76,6 @@ test('a body without a key and a value is rejected, and nothing is set', async (
     code(await call(port, '/keys', { body: Buffer.from('{"key":"\xff","value":1}', 'latin1') })),
     '400 body_invalid',
   )
-  assert.is(
-    code(await call(port, '/keys', { body: '{}', headers: { 'content-type': 'text/html' } })),
-    '415 media_type_unsupported',
-  )
   assert.is(cache.executed, 0)
 })
 
