@@ -8,6 +8,7 @@ import type { KeyExplanation } from '../../src/requests/key-facts.ts'
 import { Browser, NO_BROWSER } from '../support/browser.ts'
 import { call } from '../support/http-client.ts'
 import { kill, type LoneMember, startLoneMember } from '../support/lone-member.ts'
+import { underPrefix } from '../support/prefix-proxy.ts'
 import { RawClient } from '../support/raw-resp.ts'
 import { skipIf } from '../support/skip.ts'
 
@@ -57,7 +58,7 @@ async function openKey(browser: Browser, url: string, prefix: string): Promise<v
 test.before(async (context) => {
   context.member = await startLoneMember()
   context.browser = await Browser.start()
-  context.url = `http://127.0.0.1:${context.member.ports.http}`
+  context.url = await underPrefix(context.member.ports.http)
 })
 
 test.after(async ({ browser, member }) => {
@@ -68,7 +69,7 @@ test.after(async ({ browser, member }) => {
 test('a browser that opens / sees whether every key is served', async ({ browser, url, member }) => {
   await browser.open(url)
   await browser.until('document.querySelector("h1") !== null')
-  assert.is(await browser.evaluate('location.pathname'), '/console')
+  assert.is(await browser.evaluate('location.pathname'), '/cache/console')
   assert.equal(await browser.texts('h1'), ['Every key is served.'])
   assert.match((await browser.texts('tbody tr')).join(), /lone\s+Ready/)
   assert.match((await browser.texts('pre')).join(), `redis-cli -h 127.0.0.1 -p ${member.ports.resp} SET hello world`)
@@ -323,7 +324,7 @@ test('the page loads nothing from other hosts, and its policy allows no inline c
   member,
 }) => {
   assert.equal(
-    browser.asked.filter((asked) => !asked.startsWith(`${url}/`)),
+    browser.asked.filter((asked) => !asked.startsWith(url)),
     [],
   )
   assert.equal(browser.complaints, [])

@@ -7,11 +7,13 @@ import { accessWith } from '../support/access.ts'
 import { Browser, NO_BROWSER } from '../support/browser.ts'
 import { call } from '../support/http-client.ts'
 import { localCache } from '../support/local-cache.ts'
+import { underPrefix } from '../support/prefix-proxy.ts'
 import { skipIf } from '../support/skip.ts'
 
 interface Context {
   server: HttpServer
   port: number
+  url: string
   browser: Browser
 }
 
@@ -47,6 +49,7 @@ async function execute(
 test.before(async (context) => {
   context.server = httpServer({ cache: localCache().cache })
   context.port = await context.server.listen('127.0.0.1', 0)
+  context.url = await underPrefix(context.port)
   context.browser = await Browser.start()
 })
 
@@ -58,8 +61,9 @@ test.after(async ({ server, browser }) => {
 test('every route for clients is listed, and Execute sends the form and shows the response', async ({
   browser,
   port,
+  url,
 }) => {
-  await browser.open(`http://127.0.0.1:${port}/docs`)
+  await browser.open(`${url}/docs`)
   await browser.until('document.querySelectorAll(".opblock").length > 10')
   const { paths } = JSON.parse((await call(port, '/openapi.json')).text) as { paths: Record<string, object> }
   const operations = Object.entries(paths)
@@ -95,10 +99,8 @@ test('an error of the server is shown', async ({ browser }) => {
   assert.match(browser.complaints[0] as string, 'status of 404')
 })
 
-test('the pages send no requests to other hosts', ({ browser, port }) => {
-  const elsewhere = browser.asked.filter(
-    (url) => !url.startsWith(`http://127.0.0.1:${port}/`) && !url.startsWith('data:'),
-  )
+test('the pages send no requests to other hosts', ({ browser, url }) => {
+  const elsewhere = browser.asked.filter((asked) => !asked.startsWith(`${url}/`) && !asked.startsWith('data:'))
   assert.equal(elsewhere, [])
   assert.ok(browser.asked.length > 10)
 })

@@ -19,11 +19,16 @@ export class ApiError extends Error {
 
 const TIMEOUT_MS = 10_000
 
+/** Returns the URL of a route. It keeps the path prefix under which a proxy serves this page. */
+export function urlOf(path: string): string {
+  return new URL(`.${path}`, location.origin + location.pathname).href
+}
+
 /** Sends a request. Rejects with `ApiError` if there is no response or its status is an error. */
 export async function request(path: string, options: RequestInit = {}): Promise<Response> {
   let response: Response
   try {
-    response = await fetch(path, { signal: AbortSignal.timeout(TIMEOUT_MS), ...options })
+    response = await fetch(urlOf(path), { signal: AbortSignal.timeout(TIMEOUT_MS), ...options })
   } catch {
     throw new ApiError(0, `No connection to ${location.host}.`)
   }

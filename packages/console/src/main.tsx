@@ -115,7 +115,7 @@ function Console(): JSX.Element {
               ? `${overview?.verdict.title ?? ''} ${overview?.verdict.update.title ?? ''}`
               : error.message}
           </span>
-          <a class="btn plain hint" href="/docs">
+          <a class="btn plain hint" href="docs">
             HTTP API
           </a>
           <button type="button" class="btn plain" onClick={() => setTheme(nextTheme(theme))}>

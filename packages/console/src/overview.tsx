@@ -15,6 +15,7 @@ import type {
   SlotGroup,
 } from '../../../src/observability/overview/overview-types.ts'
 import { REJOIN_GRACE_MS } from '../../../src/placement/options.ts'
+import { urlOf } from './api.ts'
 import { Charts } from './charts.tsx'
 import type { History } from './history.ts'
 import { Bar, Icon, type IconName, MEMBER_COLOURS, MemberName, MemberNumbers, Panel } from './parts.tsx'
@@ -427,9 +428,9 @@ function FirstKey({ respPort }: { readonly respPort: number }): JSX.Element {
     <Panel title="Write the first key" class="early">
       <div class="pad">
         <p class="dim">This cache is empty. Any of these writes a key:</p>
-        <pre>{`curl -d '{"hello":"world"}' ${location.origin}/set${respPort === 0 ? '' : overResp}`}</pre>
+        <pre>{`curl -d '{"hello":"world"}' ${urlOf('/set')}${respPort === 0 ? '' : overResp}`}</pre>
         <p>
-          <a href="/docs">All HTTP routes, to try here</a>
+          <a href="docs">All HTTP routes, to try here</a>
         </p>
       </div>
     </Panel>

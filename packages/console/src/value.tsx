@@ -6,7 +6,7 @@ import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { bytes, whole } from '../../../src/lib/format.ts'
 import type { ShownType } from '../../../src/requests/key-facts.ts'
-import { keyPath } from './api.ts'
+import { keyPath, urlOf } from './api.ts'
 import { firstItems, type SourceTree, sourceTree, streamByIds } from './json-text.ts'
 
 const MAX_BYTES = 64 * 1024
@@ -103,7 +103,7 @@ export function ValueView({ value, database, name }: ValueProps): JSX.Element {
         </>
       )}
       {(!isComplete || kind === 'bytes') && (
-        <a class="btn" href={keyPath('/v1', database, name)} download={name}>
+        <a class="btn" href={urlOf(keyPath('/v1', database, name))} download={name}>
           Download the value
         </a>
       )}

@@ -335,7 +335,7 @@ test('/ redirects browsers to the console and returns the pairs to other clients
   const page = await call(port, '/', {
     headers: { accept: 'text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8' },
   })
-  assert.equal([page.status, page.headers.location, page.headers.vary], [302, '/console', 'accept'])
+  assert.equal([page.status, page.headers.location, page.headers.vary], [302, 'console', 'accept'])
   for (const accept of ['*/*', 'application/json', 'application/json, text/plain, */*']) {
     assert.is((await call(port, '/', { headers: { accept } })).text, '{}')
   }
@@ -380,6 +380,36 @@ test('a proxy may reuse no response without validation, except the files of /doc
     responses.match(/(?<=^cache-control: ).*/gm),
     requests.map((request) => (request.includes('/docs/') ? 'public, max-age=3600' : 'no-cache')),
   )
+})
+
+test('links, redirects and the files of pages stay under the path prefix of a proxy', async ({ port, cache }) => {
+  cache.put('a', 'v')
+  cache.put('b', 'v')
+  for (const [path, options] of [
+    ['/', { headers: { accept: 'text/html' } }],
+    ['/search?limit=1', {}],
+    ['/keys', { body: '{"key":"k","value":1}' }],
+    ['/console', {}],
+    ['/docs', {}],
+    ['/docs/', {}],
+  ] as const) {
+    const { headers, text } = await call(port, path, options)
+    const target = headers.location ?? /<(.*)>/.exec(String(headers['link']))?.[1]
+    const links = target === undefined ? text.match(/(?<=href="|src=")[^"]+/g) : [target]
+    assert.ok(links, path)
+    for (const link of links) {
+      const [, route] = new URL(link, `http://proxy/cache${path}`).href.split('http://proxy/cache')
+      assert.is(route && (await call(port, route)).status, 200, `${path} leads to ${link}`)
+    }
+  }
+})
+
+test('the redirect to the console follows X-Forwarded-Prefix, but not to another host', async ({ port }) => {
+  const locationOf = async (prefix: string) =>
+    (await call(port, '/', { headers: { accept: 'text/html', 'x-forwarded-prefix': prefix } })).headers.location
+  assert.is(await locationOf('/shop/cache'), '/shop/cache/console')
+  for (const prefix of ['//example.com', '/\\example.com', 'https://example.com'])
+    assert.is(await locationOf(prefix), 'console')
 })
 
 test.run()

@@ -43,13 +43,13 @@ const PAGE = `<!doctype html>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>Jackdaw</title>
-<link rel="stylesheet" href="/console/console.css">
-<link rel="icon" href="/console/icon.svg">
+<link rel="stylesheet" href="console/console.css">
+<link rel="icon" href="console/icon.svg">
 </head>
 <body>
-<noscript>The console needs JavaScript. <a href="/docs">The HTTP routes</a> and the command <code>jackdaw</code> do not.</noscript>
+<noscript>The console needs JavaScript. <a href="docs">The HTTP routes</a> and the command <code>jackdaw</code> do not.</noscript>
 <div id="console"></div>
-<script type="module" src="/console/console.js"></script>
+<script type="module" src="console/console.js"></script>
 </body>
 </html>
 `

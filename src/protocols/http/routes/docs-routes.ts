@@ -43,14 +43,14 @@ const PAGE = `<!doctype html>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>Jackdaw: HTTP API</title>
-<link rel="stylesheet" href="/docs/swagger-ui.css">
-<link rel="icon" type="image/png" href="/docs/favicon-32x32.png">
+<link rel="stylesheet" href="./docs/swagger-ui.css">
+<link rel="icon" type="image/png" href="./docs/favicon-32x32.png">
 </head>
 <body>
-<noscript>This page needs JavaScript; <a href="/openapi.json">the document</a> does not.</noscript>
+<noscript>This page needs JavaScript; <a href="openapi.json">the document</a> does not.</noscript>
 <div id="swagger-ui"></div>
-<script src="/docs/swagger-ui-bundle.js"></script>
-<script src="/docs/start.js"></script>
+<script src="./docs/swagger-ui-bundle.js"></script>
+<script src="./docs/start.js"></script>
 </body>
 </html>
 `
@@ -60,7 +60,8 @@ const PAGE = `<!doctype html>
  * browser itself asks for a password. `validatorUrl: null` stops Swagger UI from sending the
  * document to an external service.
  */
-const START = `fetch('/openapi.json').then((response) => response.json()).then((spec) => {
+const START = `fetch('openapi.json').then((response) => response.json()).then((spec) => {
+  spec.servers = [{ url: new URL('.', location).href }]
   delete spec.components.securitySchemes
   const ofWebPages = ['console', 'documents']
   spec.tags = spec.tags.filter(({ name }) => !ofWebPages.includes(name))
@@ -146,7 +147,12 @@ export function docsRoutes(routes: readonly Route[], version: string): Route[] {
           description: 'The file.',
           contents: [{ type: 'text/javascript', schema: { type: 'string' }, example: START }],
         },
-        { status: 308, description: 'Redirects `/docs/` to `/docs`.', contents: [], headers: { Location: '`/docs`.' } },
+        {
+          status: 308,
+          description: 'Redirects `/docs/` to `/docs`.',
+          contents: [],
+          headers: { Location: '`../docs`.' },
+        },
       ],
       errors: ['INTERNAL'],
       handle: (exchange) => sendFile(exchange, folder),
@@ -160,7 +166,7 @@ function sendFile(exchange: Exchange, folder: string): void {
   const name = exchange.pathParameter
   const type = ASSETS.get(name)
   if (name === '') {
-    exchange.header('location', '/docs').sendNothing(308)
+    exchange.header('location', '../docs').sendNothing(308)
     return
   }
   if (name === START_FILE) {

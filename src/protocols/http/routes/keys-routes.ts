@@ -64,7 +64,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
           status: 201,
           description: 'The key and the value.',
           contents: recordContents,
-          headers: { Location: 'The path of the key.' },
+          headers: { Location: 'The relative URL of the key.' },
         },
       ],
       errors: writeErrors,
@@ -176,7 +176,7 @@ function create(limits: Limits, schema: ObjectSchema, exchange: Exchange, body: 
     const { database } = exchange.cache
     exchange.header(
       'location',
-      `/keys/${encodeURIComponent(key.toString())}${database === 0 ? '' : `?database=${database}`}`,
+      `keys/${encodeURIComponent(key.toString())}${database === 0 ? '' : `?database=${database}`}`,
     )
     exchange.send(201, JSON_TYPE, recordOf(key, entryOf(value, kind)))
   })

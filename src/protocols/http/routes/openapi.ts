@@ -22,7 +22,7 @@ const TAGS: readonly { readonly name: string; readonly description: string }[] =
   { name: 'documents', description: 'This documentation.' },
 ]
 
-const DESCRIPTION = `A replicated in-memory cache. Every member serves every key. See also the [web console](/console), and [this document as JSON](/openapi.json).
+const DESCRIPTION = `A replicated in-memory cache. Every member serves every key. See also the [web console](./console), and [this document as JSON](./openapi.json).
 
 All routes use the same keys. A key is UTF-8 text. A value is a string or JSON. Every \`GET\` route also supports \`HEAD\`, and every path supports \`OPTIONS\`.
 
@@ -113,7 +113,7 @@ export function openApiText(routes: readonly Route[], version: string): string {
   return JSON.stringify({
     openapi: '3.1.0',
     info: { title: 'Jackdaw', version, description: DESCRIPTION, license: { name: 'MIT', identifier: 'MIT' } },
-    servers: [{ url: '/' }],
+    servers: [{ url: './' }],
     tags: TAGS,
     paths,
     components: { schemas: SCHEMAS, securitySchemes: SECURITY_SCHEMES },

@@ -128,7 +128,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
           status: 200,
           description: 'An array of keys. With `values=true`, an object of keys and values.',
           contents: [FOUND],
-          headers: { Link: 'With `limit`, if there are more keys: `</search?...>; rel="next"`.', ...SKIPPED },
+          headers: { Link: 'With `limit`, if there are more keys: `<search?...>; rel="next"`.', ...SKIPPED },
         },
       ],
       errors: CACHE_ERRORS,
@@ -155,7 +155,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
           status: 302,
           description: 'Redirects browsers to the console.',
           contents: [],
-          headers: { Location: '`/console`.' },
+          headers: { Location: 'The URL of the console.' },
         },
       ],
       errors: CACHE_ERRORS,
@@ -254,7 +254,7 @@ function search({ outputBufferLimitBytes }: RouteParts, cursor: Parameter<Buffer
 function all({ outputBufferLimitBytes }: RouteParts, exchange: Exchange): void {
   exchange.header('vary', 'accept')
   if (preferred(exchange.request.header('accept'), PAGE_FORMS) === 'text/html') {
-    exchange.header('location', '/console').sendNothing(302)
+    exchange.header('location', consoleUrl(exchange)).sendNothing(302)
     return
   }
   const query = { prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: true }
@@ -264,6 +264,15 @@ function all({ outputBufferLimitBytes }: RouteParts, exchange: Exchange): void {
     linkAfter: () => '',
     maxBytes: outputBufferLimitBytes,
   }).start()
+}
+
+/**
+ * A proxy maps both `/cache` and `/cache/` to `/`, but a relative URL is right only for the second.
+ * So the prefix is used if the proxy names it, and if it cannot lead to another host.
+ */
+function consoleUrl({ request }: Exchange): string {
+  const prefix = request.header('x-forwarded-prefix') ?? ''
+  return /^(?:\/[\w.~-]+)+$/.test(prefix) ? `${prefix}/console` : 'console'
 }
 
 function sendValue(exchange: Exchange, entry: Entry): void {
@@ -301,5 +310,5 @@ function linkTo(exchange: Exchange, cursor: Parameter<Buffer>, key: Buffer): str
     if (text !== null) parameters.set(parameter.name, text)
   }
   parameters.set(cursor.name, key.toString('base64url'))
-  return `</search?${parameters}>; rel="next"`
+  return `<search?${parameters}>; rel="next"`
 }

@@ -3,6 +3,7 @@
  * definitions, and generates the `Allow` header and the OpenAPI document from them.
  *
  * Every GET route also supports HEAD, and every path supports OPTIONS, without rows of their own.
+ * URLs in responses are relative, because an ingress may serve the routes under a path prefix.
  */
 
 import type { Cache } from '../../../cache/cache.ts'

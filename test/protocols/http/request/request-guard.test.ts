@@ -189,7 +189,7 @@ test('a body with an unsupported encoding is rejected', async ({ port, cache }) 
 test('/docs/ redirects to /docs', async ({ port }) => {
   const answer = await call(port, '/docs/')
   assert.is(answer.status, 308)
-  assert.is(answer.headers.location, '/docs')
+  assert.is(answer.headers.location, '../docs')
 })
 
 test('in protected mode, a web page cannot reach the cache under its own name', async () => {

@@ -35,7 +35,7 @@ test('a key is created with any JSON value, read unchanged and deleted', async (
     for (const body of [`{"key":"a/ü","value":${value}}`, ` { "value" : ${value} , "k\\u0065y" : "a/\\u00fc" } `]) {
       const created = await call(port, '/keys', { body, headers: { 'content-type': 'application/json' } })
       assert.is(`${created.status} ${created.text}`, `201 {"key":"a/ü","value":${value}}`)
-      const read = await call(port, String(created.headers.location))
+      const read = await call(port, `/${created.headers.location}`)
       assert.is(`${read.status} ${read.text}`, `200 {"key":"a/ü","value":${value}}`)
       assert.is((await call(port, '/keys/a/%C3%BC')).text, read.text)
       assert.is((await call(port, '/get/a%2F%C3%BC')).text, value)

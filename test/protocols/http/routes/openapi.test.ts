@@ -105,7 +105,7 @@ const PROMISED = [
 test('the document is OpenAPI 3.1 and has exactly the public routes', ({ document }) => {
   assert.is(document.openapi, '3.1.0')
   assert.is(document.info.version, '1.2.3')
-  assert.equal(document.servers, [{ url: '/' }])
+  assert.equal(document.servers, [{ url: './' }])
   const found = Object.entries(document.paths).map(([path, methods]) => `${Object.keys(methods).join()} ${path}`)
   const sorted = (routes: readonly string[]): string[] =>
     routes.map((route) => `${route.split(' ')[0]?.split(',').sort().join()} ${route.split(' ')[1]}`).sort()

@@ -42,7 +42,8 @@ function fill(cache: FakeCache, count: number, value: string): Record<string, st
 /** Returns the URL of the next page. */
 function nextOf(answer: HttpResponse): string | undefined {
   const { link } = answer.headers
-  return /^<(.+)>; rel="next"$/.exec(String(link))?.[1]
+  const relative = /^<(.+)>; rel="next"$/.exec(String(link))?.[1]
+  return relative && `/${relative}`
 }
 
 test('a search returns the keys by prefix and suffix in byte order', async ({ port, cache }) => {
