@@ -412,4 +412,15 @@ test('the redirect to the console follows X-Forwarded-Prefix, but not to another
     assert.is(await locationOf(prefix), 'console')
 })
 
+test('an empty pair in a query is skipped', async ({ port, cache }) => {
+  cache.put('abc', 'v')
+  for (const query of ['', 'prefix=a&', '&prefix=a&&suffix=c'])
+    assert.is((await call(port, `/search?${query}`)).text, '["abc"]')
+})
+
+test('a search for a prefix that ends in * has a hint', async ({ port }) => {
+  assert.match(String((await call(port, '/search?prefix=a*')).headers['x-jackdaw-hint']), 'not a pattern')
+  assert.is((await call(port, '/search?prefix=a')).headers['x-jackdaw-hint'], undefined)
+})
+
 test.run()

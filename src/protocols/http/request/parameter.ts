@@ -325,3 +325,10 @@ function tagsParameter(name: string, description: string): Parameter<EntityTags>
 function splitTags(text: string, encoding: BufferEncoding): Buffer[] {
   return (text.match(/[^, \t](?:[^,]*[^, \t])?/g) ?? []).map((tag) => Buffer.from(tag, encoding))
 }
+
+/** Returns a warning if the client seems to take the parameter `prefix` for a pattern. */
+export function hintForPrefix(prefix: Uint8Array | null): string | undefined {
+  return prefix?.at(-1) === '*'.charCodeAt(0)
+    ? 'a prefix is not a pattern, so * matches only itself: leave it out'
+    : undefined
+}

@@ -52,8 +52,9 @@ export class Query {
    */
   constructor(target: string, known: readonly { readonly name: string; readonly in: string }[]) {
     const question = target.indexOf('?')
-    if (question === -1 || question === target.length - 1) return
+    if (question === -1) return
     for (const pair of target.slice(question + 1).split('&')) {
+      if (pair === '') continue
       const equals = pair.indexOf('=')
       const name = decodeParameter(equals === -1 ? pair : pair.slice(0, equals))
       if (!known.some((parameter) => parameter.name === name && parameter.in === 'query')) {

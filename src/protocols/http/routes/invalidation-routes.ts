@@ -2,10 +2,8 @@
 import { CacheError } from '../../../model/errors.ts'
 import type { Exchange } from '../exchange.ts'
 import { JSON_TYPE } from '../request/media-type.ts'
-import { DATABASE, DRY_RUN, PREFIX, TAGS } from '../request/parameter.ts'
+import { DATABASE, DRY_RUN, hintForPrefix, PREFIX, TAGS } from '../request/parameter.ts'
 import { CHANGE_ERRORS, type Route } from './route.ts'
-
-const NO_PATTERN = 'a prefix is not a pattern, so * matches only itself: leave it out'
 
 const RESPONSE = {
   type: 'object',
@@ -45,7 +43,7 @@ async function invalidate(exchange: Exchange): Promise<void> {
   const tags = exchange.parameter(TAGS)
   if ((prefix === null) === (tags === null)) throw new CacheError('QUERY_INVALID', 'send either prefix or tags')
   const group = prefix === null ? { tags: tags ?? [] } : Buffer.from(prefix)
-  const hint = prefix?.toString().endsWith('*') ? NO_PATTERN : undefined
+  const hint = hintForPrefix(prefix)
   if (exchange.parameter(DRY_RUN) === true) {
     exchange.send(200, JSON_TYPE, JSON.stringify({ keys: await exchange.cache.count(group), hint }))
     return

@@ -24,6 +24,7 @@ import {
   CACHE_TAG,
   cursorParameter,
   DATABASE,
+  hintForPrefix,
   keyParameter,
   LIMIT,
   MAX_STALE,
@@ -47,6 +48,7 @@ import {
 } from './route.ts'
 import { ScanResponse, SKIPPED_KEYS_HEADER } from './scan-response.ts'
 
+const HINT_HEADER = 'x-jackdaw-hint'
 const PAGE_FORMS = [JSON_FORM, 'text/html'] as const
 
 const EXAMPLE = { 'abc-1': 1, 'abc-2': 2, 'xyz-1': 'three', 'xyz-2': 4 }
@@ -128,7 +130,11 @@ export function pairsRoutes(parts: RouteParts): Route[] {
           status: 200,
           description: 'An array of keys. With `values=true`, an object of keys and values.',
           contents: [FOUND],
-          headers: { Link: 'With `limit`, if there are more keys: `<search?...>; rel="next"`.', ...SKIPPED },
+          headers: {
+            Link: 'With `limit`, if there are more keys: `<search?...>; rel="next"`.',
+            [HINT_HEADER]: 'Warns of a prefix that ends in `*`.',
+            ...SKIPPED,
+          },
         },
       ],
       errors: CACHE_ERRORS,
@@ -246,6 +252,8 @@ function search({ outputBufferLimitBytes }: RouteParts, cursor: Parameter<Buffer
   const prefix = exchange.parameter(PREFIX) ?? NO_BYTES
   const suffix = exchange.parameter(SUFFIX) ?? NO_BYTES
   const after = exchange.parameter(cursor)
+  const hint = hintForPrefix(prefix)
+  if (hint !== undefined) exchange.header(HINT_HEADER, hint)
   const linkAfter = (key: Buffer): string => linkTo(exchange, cursor, key)
   const query = { prefix, suffix, after, values }
   new ScanResponse(exchange, query, { values, limit, linkAfter, maxBytes: outputBufferLimitBytes }).start()
