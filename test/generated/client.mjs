@@ -72,12 +72,12 @@ assert.equal((await client.DELETE('/register/{address}', { params: { path: { add
 const { data: report } = await client.GET('/cluster')
 assert.equal(report?.members[0]?.figures?.ready, true)
 
-// HEAD is GET without a body, and files are for browsers.
+// HEAD is GET without a body.
 const { paths } = JSON.parse((await client.GET('/openapi.json', { parseAs: 'text' })).data ?? '')
 const routes = Object.keys(paths).flatMap((route) =>
   Object.keys(paths[route]).map((method) => `${method.toUpperCase()} ${route}`),
 )
 assert.deepEqual(
-  routes.filter((route) => !called.has(route) && !/^HEAD|\{file\}/.test(route)),
+  routes.filter((route) => !called.has(route) && !route.startsWith('HEAD')),
   [],
 )

@@ -98,8 +98,8 @@ class HttpTest(unittest.TestCase):
         self.assertEqual(self.call("cluster.register", body=RegisterBody(address=ABSENT)).address, ABSENT)
         self.assertIsNone(self.call("cluster.unregister", ABSENT).member)
 
-        # HEAD is GET without a body, files are for browsers, and this client cannot read a stream.
-        skipped = ("_head", "_file", "invalidation.watch")
+        # HEAD is GET without a body, and this client cannot read a stream.
+        skipped = ("_head", "invalidation.watch")
         for _, package, _ in pkgutil.iter_modules(api.__path__):
             path = [f"{api.__path__[0]}/{package}"]
             for _, name, _ in pkgutil.iter_modules(path):

@@ -12,7 +12,7 @@ import { CacheError, type ErrorCode } from '../../../model/errors.ts'
 import { DATABASES } from '../../../model/stored-key.ts'
 import { MAX_TAG_BYTES, MAX_TAGS, tagList } from '../../../model/tags.ts'
 import { type EntityTags, parseEntityTags } from './entity-tag.ts'
-import { MAX_TTL_MS, parseDurationMs, parseTtlMs, TTL_PATTERN } from './ttl.ts'
+import { DURATION_PATTERN, MAX_TTL_MS, parseDurationMs, parseTtlMs, TTL_PATTERN } from './ttl.ts'
 
 /** JSON Schema 2020-12, which OpenAPI 3.1 uses. */
 export type Schema = Readonly<Record<string, unknown>>
@@ -113,7 +113,7 @@ export const MAX_STALE: Parameter<number> = {
   in: 'query',
   description:
     'How old the data may be: seconds, or a number with the unit ms, s, m or h, at most one day. A replica that is not older may serve the read. With 0, the primary serves it. Default: the option maxStaleMs of the server.',
-  schema: { type: 'string', pattern: TTL_PATTERN },
+  schema: { type: 'string', pattern: DURATION_PATTERN },
   error: 'QUERY_INVALID',
   parse: (text) => {
     const ms = parseDurationMs(text)

@@ -10,12 +10,14 @@ const MS_BY_UNIT: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000
 export const MAX_TTL_MS = 10 * 365 * 86_400_000
 
 /** The syntax of a duration, as a string so that the OpenAPI document can use it too. */
-export const TTL_PATTERN = '^(\\d+(?:\\.\\d+)?)(ms|s|m|h|d)?$'
-const TTL = new RegExp(TTL_PATTERN)
+export const DURATION_PATTERN = '^(\\d+(?:\\.\\d+)?)(ms|s|m|h|d)?$'
+const DURATION = new RegExp(DURATION_PATTERN)
+/** A duration other than zero. It has no lookahead, which some code generators lack. */
+export const TTL_PATTERN = '^(0*[1-9]\\d*(\\.\\d+)?|0+\\.0*[1-9]\\d*)(ms|s|m|h|d)?$'
 
 /** Returns milliseconds, rounded to a whole number, or `null` if `text` is not a duration. */
 export function parseDurationMs(text: string): number | null {
-  const [, number, unit = 's'] = TTL.exec(text) ?? []
+  const [, number, unit = 's'] = DURATION.exec(text) ?? []
   return number === undefined ? null : Math.round(Number(number) * (MS_BY_UNIT[unit] as number))
 }
 

@@ -60,7 +60,8 @@ const SCHEMAS: Readonly<Record<string, Schema>> = {
     type: 'array',
     description: 'The name of a Redis command and its arguments: strings, numbers or booleans.',
     minItems: 1,
-    items: {},
+    // A list of the allowed types would make generated clients wrap each argument.
+    items: { not: { type: ['object', 'array', 'null'] } },
   },
   Reply: {
     type: 'object',
@@ -101,10 +102,11 @@ const SCHEMAS: Readonly<Record<string, Schema>> = {
   },
 }
 
-/** Returns the OpenAPI document for `routes` as JSON text. */
+/** Returns the OpenAPI document for `routes` as JSON text. It omits the files of web pages. */
 export function openApiText(routes: readonly Route[], version: string): string {
   const paths: Record<string, Record<string, unknown>> = {}
   for (const route of routes) {
+    if (route.path.endsWith('{file}')) continue
     const path = paths[route.path] ?? {}
     paths[route.path] = path
     path[route.method.toLowerCase()] = operationOf(route)

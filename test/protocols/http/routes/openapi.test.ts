@@ -97,9 +97,7 @@ const PROMISED = [
   'get,head /console/keys',
   'get,head /explain/{key}',
   'get,head /top',
-  'get,head /console/{file}',
   'get,head /docs',
-  'get,head /docs/{file}',
 ]
 
 test('the document is OpenAPI 3.1 and has exactly the public routes', ({ document }) => {
@@ -114,7 +112,7 @@ test('the document is OpenAPI 3.1 and has exactly the public routes', ({ documen
 
 test('the methods of each path match the server', async ({ port, document }) => {
   for (const [path, methods] of Object.entries(document.paths)) {
-    const url = path.replace('{key}', 'k').replace('{file}', 'start.js').replace('{address}', '10.0.0.8:7946')
+    const url = path.replace('{key}', 'k').replace('{address}', '10.0.0.8:7946')
     const options = await call(port, url, { method: 'OPTIONS' })
     assert.is(options.status, 204)
     const allowed = String(options.headers.allow).toLowerCase().split(', ')
@@ -297,17 +295,31 @@ test('the page loads only its own files, and its policy allows nothing else', as
   const loaded = [...page.text.matchAll(/(?:src|href)="([^"]+)"/g)].map((match) => match[1] as string)
   assert.ok(loaded.length >= 4)
   for (const path of loaded) {
-    assert.match(path, /^\/[^/]/)
-    const file = await call(port, path)
+    assert.match(path, /^[\w.][^:]*$/)
+    const file = await call(port, new URL(path, 'http://host/docs').pathname)
     assert.is(file.status, 200, path)
     assert.ok(file.body.length > 100)
     if (path.endsWith('.css')) assert.not.match(file.text, /url\(["']?https?:|@import/)
   }
   const start = (await call(port, '/docs/start.js')).text
-  assert.match(start, "fetch('/openapi.json')")
+  assert.match(start, "fetch('openapi.json')")
   assert.match(start, 'validatorUrl: null')
   for (const path of ['/docs/none.js', '/docs/..%2Fpackage.json', '/docs/../package.json', '/docs/swagger-ui.css/x']) {
     assert.is((await call(port, path)).status, 404, path)
+  }
+})
+
+test('the schemas allow no TTL of zero, and only plain values as arguments', ({ document }) => {
+  const ajv = new Ajv2020({ strict: false })
+  const ttl = document.paths['/set']?.['post']?.parameters?.find(({ name }) => name === 'ttl')?.schema
+  for (const [schema, valid, invalid] of [
+    [ttl, ['10', '0.05', '1.0h', '500ms'], ['0', '0s', '0.00']],
+    [document.components.schemas['Command'], [['SET', 1.5, true]], [['GET', {}], ['GET', []], [null]]],
+  ] as const) {
+    assert.equal(
+      [...valid, ...invalid].filter((value) => ajv.validate(schema as object, value)),
+      valid,
+    )
   }
 })
 
