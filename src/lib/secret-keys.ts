@@ -73,6 +73,19 @@ export class SecretKeys {
     return this.#keys
   }
 
+  hasAnyOf(other: SecretKeys): boolean {
+    return other.#keys.some((key) => this.#has(key))
+  }
+
+  /** Returns these keys, and then the further keys of `other`. */
+  followedBy(other: SecretKeys): SecretKeys {
+    return new SecretKeys([...this.#keys, ...other.#keys.filter((key) => !this.#has(key))])
+  }
+
+  #has(key: Buffer): boolean {
+    return this.#keys.some((own) => own.equals(key))
+  }
+
   toJSON(): string {
     return '[secret]'
   }

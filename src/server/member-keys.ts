@@ -4,7 +4,8 @@
  *
  * The file with the keys may appear while the members are already running, because it can be an
  * optional Kubernetes Secret. Each pod gets the file at a different time. So a member starts to use
- * the keys at once, but accepts members without keys for five more minutes.
+ * the keys at once, but accepts members without keys for five more minutes. `key-rotation.ts`
+ * handles later changes of the file.
  */
 import { stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -17,12 +18,7 @@ import type { Logger } from '../lib/logger.ts'
 import { SecretKeys } from '../lib/secret-keys.ts'
 import { KeyRing } from '../membership/index.ts'
 import { type MemberCertificate, StreamSecurity } from '../transport/stream-security.ts'
-
-/**
- * How long members without keys are still accepted after the first key has appeared. Kubelets
- * update a mounted file within two minutes.
- */
-const INTRODUCTION_MS = 5 * 60 * 1000
+import { KeyRotation, SPREAD_MS } from './key-rotation.ts'
 
 const NO_KEYS =
   'there is no member key, so anybody who reaches the ports for members can read and change all keys. On Kubernetes, create one: ' +
@@ -76,6 +72,7 @@ export class MemberKeys {
     const { memberKeys, memberKeysFile, memberVerify, memberCertificates, clusterId } = options
     let keys = memberKeys
     if (memberKeysFile !== null) {
+      let rotation: KeyRotation | undefined
       const file = {
         name: 'member keys',
         paths: [memberKeysFile],
@@ -84,10 +81,10 @@ export class MemberKeys {
           content === '' && keys === null ? null : SecretKeys.parseFile(content),
         changed: (changed: SecretKeys | null) => {
           if (changed === null) return
-          if (keys === null) clock.after(INTRODUCTION_MS, () => own.#verify(memberVerify))
-          keys = changed
-          own.gossip.replace(changed)
-          own.streams.replace(changed)
+          if (keys === null) clock.after(SPREAD_MS, () => own.#verify(memberVerify))
+          keys ??= changed
+          rotation ??= new KeyRotation(keys, clock, logger, (inUse) => own.#use(inUse))
+          rotation.fileChanged(changed)
         },
       }
       keys = await watchFiles(file, clock, logger)
@@ -109,6 +106,11 @@ export class MemberKeys {
     const own = new MemberKeys(keys, certificate)
     if (keys !== null) own.#verify(memberVerify)
     return own
+  }
+
+  #use(keys: SecretKeys): void {
+    this.gossip.replace(keys)
+    this.streams.replace(keys)
   }
 
   #verify(verify: MemberVerify): void {

@@ -7,6 +7,7 @@ import * as assert from 'uvu/assert'
 import { readOptions } from '../../src/config/options.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SecretKeys } from '../../src/lib/secret-keys.ts'
+import { KeyRing } from '../../src/membership/index.ts'
 import { hostForMembers, MemberKeys, type MemberVerify } from '../../src/server/member-keys.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { until } from '../support/until.ts'
@@ -56,6 +57,26 @@ test('keys that appear while the member runs are used at once, and required five
   clock.advance(10_000)
   assert.equal([keys.gossip.hasKeys, ...strictness(keys)], [true, true, true], 'a deleted file removes no key')
   rmSync(folder, { recursive: true })
+})
+
+test('a member whose key file is replaced accepts the old key for ten minutes', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'jackdaw-keys-'))
+  const memberKeysFile = join(folder, 'keys')
+  const newKey = Buffer.alloc(32, 2).toString('base64')
+  const clock = new FakeClock()
+  writeFileSync(memberKeysFile, KEY)
+  const keys = await MemberKeys.open({ memberKeys: null, memberKeysFile, memberVerify: 'on', ...PLAIN }, clock, SILENT)
+  const ping = Buffer.from('ping')
+  const accepts = (key: string): boolean =>
+    keys.gossip.accepts('packet', ping, new KeyRing(SecretKeys.parse([key]), true).sign('packet', ping))
+  writeFileSync(memberKeysFile, `${newKey}\n`)
+  clock.advance(2_000)
+  await until(() => accepts(newKey))
+  rmSync(folder, { recursive: true })
+  clock.advance(599_000)
+  assert.ok(accepts(KEY))
+  clock.advance(1_000)
+  assert.not.ok(accepts(KEY))
 })
 
 test('a file in a folder that does not exist is an error', async () => {
