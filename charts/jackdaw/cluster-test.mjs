@@ -85,7 +85,9 @@ async function commandLine(host, ...args) {
 }
 
 async function text(url, init) {
-  const headers = JACKDAW_PASSWORD === '' ? {} : { authorization: `Basic ${Buffer.from(`default:${JACKDAW_PASSWORD}`).toString('base64')}` }
+  // While the password changes, the secret has one on each line.
+  const [password] = JACKDAW_PASSWORD.trim().split(/\r?\n/)
+  const headers = password === '' ? {} : { authorization: `Basic ${Buffer.from(`default:${password}`).toString('base64')}` }
   const response = await fetch(url, { ...init, headers, signal: AbortSignal.timeout(10_000) }).catch((error) => {
     throw new Error(`${url}: ${error.cause?.message ?? error.message}`)
   })

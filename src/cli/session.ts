@@ -12,6 +12,7 @@ import {
   JackdawClient,
   type TlsOptions,
 } from '../../packages/client/src/index.ts'
+import { passwordsIn } from '../lib/secret-keys.ts'
 import { type ExitCode, UsageError } from './exit-code.ts'
 import { readDuration, wholeNumber } from './number-argument.ts'
 import type { Terminal } from './terminal.ts'
@@ -186,7 +187,8 @@ export function withClient<Options>(
 function credentialsOf(options: CommonOptions, ofUrl: Credentials | undefined): Credentials | null {
   const { user = ofUrl?.username ?? '', passwordFile } = options
   const { JACKDAW_PASSWORD = '', JACKDAW_PASSWORD_FILE: givenFile = '' } = process.env
-  const given = ofUrl?.password || JACKDAW_PASSWORD
+  // Jobs get the whole password file of the server in this variable.
+  const given = ofUrl?.password || (passwordsIn(JACKDAW_PASSWORD)[0] ?? '')
   const file = passwordFile ?? (given === '' ? givenFile : '')
   const password = file === '' ? given : readPassword(file)
   if (password !== '') return user === '' ? { password } : { username: user, password }
@@ -206,10 +208,9 @@ function tlsOf({ address = [], tls, cacert, cert, certKey, sni }: CommonOptions)
   return isOn || Object.keys(options).length > 0 ? { tls: options } : {}
 }
 
-/** Reads a password file. A trailing line end is removed, because editors and `echo` add one. */
 function readPassword(file: string): string {
-  const password = readFileSync(file, 'utf8').replace(/\r?\n$/, '')
-  if (password === '') throw new UsageError(`the password file ${file} is empty`)
+  const [password] = passwordsIn(readFileSync(file, 'utf8'))
+  if (password === undefined) throw new UsageError(`the password file ${file} is empty`)
   return password
 }
 

@@ -603,7 +603,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: FILE,
     fallback: null,
     fallbackText: 'none',
-    doc: 'File with one password for all clients, instead of `aclFile`. It is the password of the user `default`. It is read again every 2 s.',
+    doc: 'File with the password of the user `default`, instead of `aclFile`. Each line that is not empty is a valid password, so the file can hold a new and an old one. It is read again every 2 s.',
   },
   password: {
     type: { kind: 'password' },

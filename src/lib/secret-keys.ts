@@ -32,6 +32,11 @@ export class Password {
   }
 }
 
+/** Returns the lines of a password file that are not blank. Clients use the first one. */
+export function passwordsIn(text: string): string[] {
+  return text.split(/\r?\n/).filter((line) => line.trim() !== '')
+}
+
 export class SecretKeys {
   readonly #keys: readonly Buffer[]
 

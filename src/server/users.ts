@@ -7,6 +7,7 @@ import type { Options } from '../config/index.ts'
 import type { Clock } from '../lib/clock.ts'
 import { readFileBounded, watchFiles } from '../lib/file-watcher.ts'
 import type { Logger } from '../lib/logger.ts'
+import { passwordsIn } from '../lib/secret-keys.ts'
 import { COMMANDS, commandPermissions } from '../protocols/resp/index.ts'
 
 /**
@@ -28,7 +29,7 @@ export async function openAccess(
   const path = aclFile ?? passwordFile
   const parse = (text: string): readonly User[] => {
     try {
-      return parseUsers(aclFile === null ? onlyPassword(text) : text, commands, (warning) =>
+      return parseUsers(aclFile === null ? defaultUserWith(text) : text, commands, (warning) =>
         logger.warn({ file: path }, warning),
       )
     } catch (error) {
@@ -56,12 +57,10 @@ export async function openAccess(
   return access
 }
 
-/**
- * Returns an ACL file that gives the default user the password in `text`. A final line break is not
- * part of the password.
- */
-function onlyPassword(text: string): string {
-  const password = text.replace(/\r?\n$/, '')
-  if (password === '' || /\s/.test(password)) throw new RangeError('the password is empty or contains white space')
-  return `user default on >${password} ~* &* +@all`
+/** Returns an ACL file that gives the default user the passwords in `text`, one on each line. */
+function defaultUserWith(text: string): string {
+  const passwords = passwordsIn(text)
+  if (passwords.length === 0 || passwords.some((password) => /\s/.test(password)))
+    throw new RangeError('the password is empty or contains white space')
+  return `user default on ${passwords.map((password) => `>${password}`).join(' ')} ~* &* +@all`
 }

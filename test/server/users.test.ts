@@ -64,10 +64,18 @@ test('a single password is that of the user `default`', async () => {
   }
 })
 
+test('each line of the password file is a password, unless it is empty', async () => {
+  writeFileSync(path, '\nnew\r\n \nold\n\n')
+  const access = await openAccess({ ...NOTHING, passwordFile: path }, new FakeClock(), SILENT)
+  const valid = ['new', 'old', '', ' '].filter((password) => access.login('default', Buffer.from(password)) !== null)
+  assert.equal(valid, ['new', 'old'])
+})
+
 test('an ACL file with an error, or a file without a password, prevents the start', async () => {
   for (const [given, text, error] of [
     [{ aclFile: path }, 'user web on\nuser web', 'line 2'],
     [{ passwordFile: path }, '\n', 'the password is empty'],
+    [{ passwordFile: path }, 'new\nold nopass\n', 'white space'],
   ] as const) {
     writeFileSync(path, text)
     const thrown = await openAccess({ ...NOTHING, ...given }, new FakeClock(), SILENT).catch((reason: Error) => reason)

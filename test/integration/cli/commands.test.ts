@@ -252,10 +252,10 @@ test('user and password come from the environment or a file, and a missing permi
   scene(
     async ({ cli, server, folder }) => {
       const file = join(folder, 'password')
-      await writeFile(file, 'from file\n')
+      await writeFile(file, '\nfrom file\nold\n')
       const env = { JACKDAW_USER: 'web', JACKDAW_PASSWORD: 'secret' }
       assert.equal(outcome(await cli('get k', { env })), [5, '', 'ERROR: NOPERM no\n'])
-      await cli('get k', { env: { JACKDAW_PASSWORD: 'secret', JACKDAW_USER: '' } })
+      await cli('get k', { env: { JACKDAW_PASSWORD: 'secret\nold\n', JACKDAW_USER: '' } })
       await cli(`get k --user ops --password-file ${file}`, { env })
       await cli('get k', { env: { JACKDAW_PASSWORD_FILE: file } })
       assert.equal(
