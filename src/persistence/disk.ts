@@ -5,7 +5,8 @@
  * loop. Ordinary calls take at most two of the threads, and an urgent write takes a third. The last
  * thread stays free for DNS lookups and log output.
  */
-import { type FileHandle, open, readdir, rename, rm, stat, statfs } from 'node:fs/promises'
+import { type FileHandle, open, readdir, rename, rm, stat, statfs, writeFile } from 'node:fs/promises'
+import { constants } from 'node:os'
 import { join } from 'node:path'
 
 export type DiskDone = (error: Error | null) => void
@@ -46,6 +47,7 @@ export interface Disk {
 }
 
 const MAX_THREADS = 2
+const PROBE = '.jackdaw-probe'
 
 export class FolderDisk implements Disk {
   readonly path: string
@@ -70,6 +72,23 @@ export class FolderDisk implements Disk {
       const next = this.#waiting.shift()
       if (next === undefined) this.#running--
       else next()
+    }
+  }
+
+  /**
+   * Rejects unless a file can be written and synced here. A full volume passes, because only a
+   * running member can make room, by replacing its logs with a snapshot.
+   */
+  async checkWritable(): Promise<void> {
+    const path = join(this.path, PROBE)
+    try {
+      await writeFile(path, PROBE, { flush: true })
+      await this.#syncNames()
+    } catch (error) {
+      const { errno = 0 } = error as NodeJS.ErrnoException
+      if (-errno !== constants.errno.ENOSPC && -errno !== constants.errno.EDQUOT) throw error
+    } finally {
+      await rm(path, { force: true })
     }
   }
 

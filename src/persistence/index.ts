@@ -47,8 +47,8 @@ export class Persistence {
 
   /**
    * Loads the data in the folder into the store, and logs all later changes to that folder. Rejects
-   * if another process uses the folder, if the data belongs to another member or has another
-   * format, or if the data does not fit into the store.
+   * if the folder is not writable or another process uses it, if the data belongs to another member
+   * or has another format, or if the data does not fit into the store.
    */
   static async open(
     path: string,
@@ -65,6 +65,7 @@ export class Persistence {
     }
     const startedMs = clock.now()
     try {
+      await disk.checkWritable()
       const recovered = await new Recovery(store, clock, loadsOutdated).run(disk, owner)
       if (isLost) throw new Error(`another process has taken the data directory ${path}`)
       for (const record of recovered.copies) refuseMalformed('a record of copies', () => checkCopies(record))
