@@ -4,8 +4,8 @@
  *
  * `--check` writes nothing. It fails if these files are outdated, if `helm lint` or `helm template`
  * fails for the chart or for one of the values files in charts/jackdaw/ci and examples/helm, or if
- * a unit test of the chart fails. If helm is not installed, it prints a message and succeeds. Helm
- * 3 and 4 produce the same output.
+ * a unit test of the chart fails. A missing program is reported, and is a failure only if the
+ * variable `CI` is set. Helm 3 and 4 produce the same output.
  */
 import { spawnSync } from 'node:child_process'
 import { globSync, readFileSync, writeFileSync } from 'node:fs'
@@ -78,9 +78,14 @@ function checkChart(): void {
   )
   for (const [command = '', ...args] of [...lints, ...renders, ['helm-unittest', '--strict', 'charts/jackdaw']]) {
     const result = spawnSync(command, args, { cwd: root, encoding: 'utf8' })
-    if (result.error !== undefined) console.log(`${command} is not on the PATH: left out`)
+    if (result.error !== undefined) reportMissing(command, 'the tests of the chart')
     else if (result.status !== 0) throw new Error(result.stdout + result.stderr)
   }
+}
+
+function reportMissing(program: string, checks: string): void {
+  console.error(`${program} is not on the PATH: ${checks} did not run`)
+  if (process.env['CI']) process.exitCode = 1
 }
 
 function generate(path: string, content: string): void {
@@ -96,5 +101,5 @@ const rendered = render()
 if (rendered !== null) {
   generate('deploy.yaml', rendered)
   if (isCheck) checkChart()
-} else if (isCheck) console.log('helm is not on the PATH: the chart and deploy.yaml are not checked')
+} else if (isCheck) reportMissing('helm', 'the checks of the chart and deploy.yaml')
 else throw new Error('helm is not on the PATH')

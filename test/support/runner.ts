@@ -5,7 +5,7 @@
  *
  * `tiers.ts` selects the files. The last line is `N passed, N failed, N skipped`. A file that fails
  * outside its tests counts as one failure. A test is skipped if the machine lacks a program that it
- * needs (`skip.ts`).
+ * needs (`skip.ts`). In the tier `ci`, that fails the run.
  *
  * uvu alone reports success if a file forgets `.run()`, if a `before` hook throws, if `.only` is
  * left in, if a test rejects with `undefined`, or if no file matches. It also never ends while a
@@ -196,8 +196,9 @@ async function main(): Promise<void> {
   }
   const sum = (count: (result: Result) => number): number => results.reduce((n, result) => n + count(result), 0)
   const failed = files.length === 0 ? 1 : sum(({ failed }) => failed)
-  console.log(`${sum(({ passed }) => passed)} passed, ${failed} failed, ${sum(({ skips }) => skips.length)} skipped`)
-  if (failed > 0) process.exitCode = 1
+  const skipped = sum(({ skips }) => skips.length)
+  console.log(`${sum(({ passed }) => passed)} passed, ${failed} failed, ${skipped} skipped`)
+  if (failed > 0 || (tier === 'ci' && skipped > 0)) process.exitCode = 1
 }
 
 if (import.meta.main) await main()

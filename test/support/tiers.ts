@@ -2,7 +2,7 @@
  * Which test files run in which tier.
  *
  * - `quick` (`npm test`): unit tests except `NOT_QUICK`, and `ALSO_QUICK`. It needs only Node.js.
- * - `ci` (`.ci/run`): `quick`, every file outside `NOT_CI`, and `ALSO_CI`.
+ * - `ci` (`.ci/run`, pull requests): `quick`, every file outside `NOT_CI`, and `ALSO_CI`.
  * - `all` (`npm run test:all`): every file, with the full number of seeds (`rounds.ts`).
  * - `added`: what `all` adds to `quick`, for a run that has done `quick` already.
  *
@@ -108,6 +108,7 @@ export const ALSO_CI = [
   'test/integration/set-differential.test.ts',
   'test/integration/sorted-set-differential.test.ts',
   'test/integration/stock-clients.test.ts',
+  'test/integration/stop-under-load.test.ts',
   'test/integration/stream-differential.test.ts',
   'test/integration/varnish.test.ts',
   'test/namespaces/history.test.ts',
