@@ -124,6 +124,8 @@ export class Metrics {
         this.reset()
         const now = read()
         if (typeof now === 'number') this.inc(now)
+        // `reset` gives a metric without labels the value 0, even if it has no sample.
+        else if (now.length === 0) this.remove({})
         else for (const sample of now) this.inc(sample.labels, sample.value)
       },
     })

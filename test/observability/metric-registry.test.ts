@@ -93,4 +93,10 @@ test('two instances have separate values', async () => {
   assert.equal(await linesOf(one, 'jackdaw_a'), ['jackdaw_a 1'])
 })
 
+test('a metric without a sample is absent, not 0', async () => {
+  const metrics = new Metrics('1.2.3')
+  metrics.gauge('jackdaw_level', 'The level.', () => [])
+  assert.equal(await linesOf(metrics, 'jackdaw_level'), [])
+})
+
 test.run()

@@ -95,6 +95,7 @@ const NOT_CI = [
 /** The files of `NOT_CI` that belong to `ci` all the same. They are short, and need no browser. */
 export const ALSO_CI = [
   'test/integration/acl-differential.test.ts',
+  'test/integration/alerts.test.ts',
   'test/integration/client-readme.test.ts',
   'test/integration/cluster-script.test.ts',
   'test/integration/collection-keys-differential.test.ts',

@@ -1,0 +1,164 @@
+/**
+ * The alerts of the chart, evaluated by `promtool` on the metrics of three real members.
+ *
+ * Each scrape counts as 30 s, the chart's interval, however little real time has passed. So the
+ * scenario lasts long enough for every rule, and its rates do not depend on the machine.
+ */
+import { spawnSync } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { PROFILES } from '../../src/config/profiles.ts'
+import { type Process, Processes, setPairs } from '../support/processes.ts'
+import { missing, skipIf } from '../support/skip.ts'
+import { until } from '../support/until.ts'
+
+const test = skipIf(missing('promtool'), suite('integration: alerts'))
+
+const NAMES = ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']
+const INTERVAL_SECONDS = 30
+const VALUE = 'x'.repeat(4000)
+/** A full cache has at least 3,000 of these values, so it evicts up to half of them in an hour. */
+const WRITES_PER_SCRAPE = 12
+const HOT_KEYS = Array.from({ length: 60 }, (_, i) => `hot-${i}`)
+const RULES = readFileSync(new URL('../../charts/jackdaw/alerts.yaml', import.meta.url), 'utf8')
+  .replaceAll('<selector>', 'pod=~"jackdaw-[0-9]+"')
+  .replaceAll('<backup>', 'cronjob="jackdaw-backup"')
+  .replaceAll('<wanted>', String(NAMES.length))
+
+class MonitoredCluster {
+  readonly processes: Processes
+  /** The values of each scrape, by series. */
+  readonly #scrapes: Map<string, string>[] = []
+  readonly #startSeconds = new Map<Process, number>()
+  #written = 0
+
+  constructor(flags: Readonly<Record<string, string>>) {
+    this.processes = new Processes(NAMES, { 'max-memory-bytes': '16MiB', ...flags })
+  }
+
+  /** The time of the last scrape. */
+  get seconds(): number {
+    return (this.#scrapes.length - 1) * INTERVAL_SECONDS
+  }
+
+  write(count: number): Promise<void> {
+    const keys = Array.from({ length: count }, () => `key-${this.#written++}`)
+    return setPairs(this.#url, Object.fromEntries(keys.map((key) => [key, VALUE])))
+  }
+
+  /** Writes, reads and scrapes for so many minutes. */
+  async serve(minutes: number): Promise<void> {
+    for (let seconds = 0; seconds < minutes * 60; seconds += INTERVAL_SECONDS) {
+      await this.write(WRITES_PER_SCRAPE)
+      await setPairs(this.#url, Object.fromEntries(HOT_KEYS.map((key) => [key, 1])))
+      await (await fetch(`${this.#url}/get`, { method: 'POST', body: JSON.stringify(HOT_KEYS) })).text()
+      await this.scrape()
+    }
+  }
+
+  /** Replaces each member, with scrapes while it drains, is absent, copies data and is ready. */
+  async roll(): Promise<void> {
+    for (const name of NAMES.toReversed()) {
+      await Promise.all([this.processes.end(name, 'SIGTERM'), this.scrape()])
+      await this.serve(0.5)
+      const { adminUrl } = this.processes.start(name)
+      await until(async () => (await fetch(`${adminUrl}/startupz`)).ok, `${name} to start`)
+      await this.scrape()
+      await this.processes.ready(name)
+      await this.serve(0.5)
+    }
+  }
+
+  /** Waits until every slot has a replica. That takes seconds, which would count as an hour. */
+  async settle(): Promise<void> {
+    await until(async () => {
+      const report = await (await fetch(`${this.#url}/console/overview`)).json()
+      return (report as { verdict: { level: string } }).verdict.level === 'ok'
+    }, 'the cluster to settle')
+  }
+
+  async scrape(): Promise<void> {
+    const values = new Map<string, string>()
+    this.#scrapes.push(values)
+    const read = async (member: Process): Promise<void> => {
+      const text = await fetch(`${member.adminUrl}/metrics`).then((response) => response.text())
+      const started = String(this.#startSeconds.getOrInsert(member, this.seconds))
+      for (const [, name = '', labels = '', value = ''] of text.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm)) {
+        if (!RULES.includes(`${name}{`)) continue
+        const series = `${name}{pod="${member.name}",instance="${member.child.pid}",${labels}}`
+        values.set(series, name === 'jackdaw_process_start_time_seconds' ? started : value)
+      }
+    }
+    // A member that stops may not answer any more.
+    await Promise.allSettled([...this.processes.members.values()].map(read))
+  }
+
+  /** The scrapes in the format of `promtool test rules`. */
+  series(): object[] {
+    const all = new Set(this.#scrapes.flatMap((values) => [...values.keys()]))
+    return [...all].map((series) => ({
+      series,
+      values: this.#scrapes.map((values) => values.get(series) ?? 'stale').join(' '),
+    }))
+  }
+
+  get #url(): string {
+    const members = [...this.processes.members.values()]
+    return (members[this.#scrapes.length % members.length] as Process).url
+  }
+}
+
+/** Expects that a query has exactly these series at the time of the last scrape. */
+function expectation({ seconds }: MonitoredCluster, query: string, ...series: string[]): object {
+  const samples = series.map((labels) => ({ labels, value: 1 }))
+  return { expr: `group by (alertname) (${query})`, eval_time: `${seconds}s`, exp_samples: samples }
+}
+
+function evaluate(folder: string, series: readonly object[], expectations: readonly object[]): void {
+  const interval = `${INTERVAL_SECONDS}s`
+  const tests = [{ interval, input_series: series, promql_expr_test: expectations }]
+  writeFileSync(join(folder, 'rules.yaml'), `groups:\n- name: jackdaw\n  rules:\n${RULES.replace(/^/gm, '  ')}`)
+  writeFileSync(
+    join(folder, 'test.json'),
+    JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: interval, tests }),
+  )
+  const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', 'test.json'], { cwd: folder })
+  assert.is(status, 0, `${stdout}${stderr}`)
+}
+
+for (const profile of Object.keys(PROFILES)) {
+  test(`${profile}: no alert fires under ordinary use and a rolling update, but one does for a lost member`, async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'jackdaw-alerts-'))
+    const isStore = profile === 'store'
+    const cluster = new MonitoredCluster(isStore ? { profile, 'data-dir': join(folder, '{name}') } : { profile })
+    const expectations: object[] = []
+    try {
+      await cluster.processes.startAll()
+      await cluster.settle()
+      await cluster.serve(20)
+      if (!isStore) {
+        for (let i = 0; i < 140; i++) await cluster.write(50)
+        await cluster.serve(30)
+        expectations.push(expectation(cluster, 'rate(jackdaw_evictions_total[15m]) > 0', '{}'))
+      }
+      await cluster.roll()
+      await cluster.settle()
+      await cluster.serve(16)
+      expectations.push(expectation(cluster, 'count_over_time(ALERTS{alertstate="firing"}[1d])'))
+
+      await cluster.processes.end('jackdaw-2', 'SIGTERM')
+      await cluster.serve(7)
+      const alert = 'alertname="JackdawMemberMissing"'
+      expectations.push(expectation(cluster, `ALERTS{alertstate="firing",${alert}}`, `{${alert}}`))
+      evaluate(folder, cluster.series(), expectations)
+    } finally {
+      await cluster.processes.close()
+      rmSync(folder, { recursive: true })
+    }
+  })
+}
+
+test.run()
