@@ -117,7 +117,7 @@ export class ScanResponse {
     this.#out.u8(this.#options.values ? CLOSE_BRACE : CLOSE_BRACKET)
     if (this.#stream !== null) {
       this.#stream.write(this.#out.view())
-      this.#stream.endStream([SKIPPED_KEYS_HEADER, String(this.#skipped)])
+      this.#stream.endStream(this.#skipped > 0 ? [SKIPPED_KEYS_HEADER, String(this.#skipped)] : undefined)
     } else {
       if (this.#skipped > 0) this.#exchange.header(SKIPPED_KEYS_HEADER, String(this.#skipped))
       if (more && this.#lastKey !== null) this.#exchange.header('link', this.#options.linkAfter(this.#lastKey))

@@ -94,8 +94,9 @@ test('keys that are not UTF-8 are omitted, and counted in a header', async ({ po
 
 test('a streamed response has this count in a trailer, except with HTTP/1.0', async ({ port, cache }) => {
   fill(cache, 300, 'x'.repeat(1000))
-  cache.put(Buffer.from([0xff]), '1')
   cache.pageSize = 100
+  assert.match(await raw(port, 'GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n'), /\r\n0\r\n\r\n$/)
+  cache.put(Buffer.from([0xff]), '1')
   const streamed = await raw(port, 'GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n')
   assert.match(streamed, /^HTTP\/1.1 200 OK\r\n.*trailer: x-jackdaw-skipped-keys\r\n/s)
   assert.match(streamed, /\r\n0\r\nx-jackdaw-skipped-keys: 1\r\n\r\n$/)
