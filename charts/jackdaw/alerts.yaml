@@ -9,8 +9,12 @@
     summary: Prometheus has no metrics of any member.
     runbook_url: cluster.md#jackdawabsent
     description: Either no pod runs, or Prometheus cannot reach port 9090 of the pods.
+# In a long rolling update, every scrape may find some member absent. So the start of a pod resets
+# this alert and the next one.
 - alert: JackdawMemberMissing
-  expr: min(jackdaw_members{state="alive",<selector>}) < <wanted>
+  expr: >-
+    min(jackdaw_members{state="alive",<selector>}) < <wanted>
+    unless time() - max(jackdaw_process_start_time_seconds{<selector>}) < 120
   for: 5m
   labels: { severity: warning }
   annotations:
@@ -23,6 +27,7 @@
 - alert: JackdawMembershipDisagreement
   expr: >-
     max(jackdaw_members{state="alive",<selector>}) != min(jackdaw_members{state="alive",<selector>})
+    unless time() - max(jackdaw_process_start_time_seconds{<selector>}) < 120
     or sum(jackdaw_slots{role="primary",<selector>}) > 16384
   for: 5m
   labels: { severity: critical }
@@ -76,9 +81,11 @@
     summary: A replica does not keep up with the writes.
     runbook_url: cluster.md#jackdawreplicationlagging
     description: "The slowest replica of {{ $labels.pod }} has acknowledged nothing for {{ $value | humanizeDuration }}. If {{ $labels.pod }} crashes now, the writes since then are lost."
+# A full cache declines the copies of an absent member on purpose, also in a rolling update.
 - alert: JackdawReplicaRefusals
   expr: >-
     sum by (pod) (rate(jackdaw_replica_entries_rejected_total{<selector>}[5m])) > 0
+    unless on () min(min_over_time(jackdaw_members{state="alive",<selector>}[5m])) < <wanted>
     or sum by (pod) (rate(jackdaw_refused_commands_total{code=~"OOM|out_of_memory",<selector>}[5m])) > 0
   for: 5m
   labels: { severity: warning }

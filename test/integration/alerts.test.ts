@@ -8,6 +8,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { PROFILES } from '../../src/config/profiles.ts'
@@ -46,14 +47,14 @@ class MonitoredCluster {
 
   write(count: number): Promise<void> {
     const keys = Array.from({ length: count }, () => `key-${this.#written++}`)
-    return setPairs(this.#url, Object.fromEntries(keys.map((key) => [key, VALUE])))
+    return this.#set(keys, VALUE)
   }
 
   /** Writes, reads and scrapes for so many minutes. */
   async serve(minutes: number): Promise<void> {
     for (let seconds = 0; seconds < minutes * 60; seconds += INTERVAL_SECONDS) {
       await this.write(WRITES_PER_SCRAPE)
-      await setPairs(this.#url, Object.fromEntries(HOT_KEYS.map((key) => [key, 1])))
+      await this.#set(HOT_KEYS, 'hot')
       await (await fetch(`${this.#url}/get`, { method: 'POST', body: JSON.stringify(HOT_KEYS) })).text()
       await this.scrape()
     }
@@ -70,6 +71,30 @@ class MonitoredCluster {
       await this.processes.ready(name)
       await this.serve(0.5)
     }
+  }
+
+  /**
+   * Replaces each member of a full cache after two minutes, and no scrape sees all of them. The
+   * first one stays away until the others have repeatedly declined to replace its copies.
+   */
+  async rollSlowly(): Promise<void> {
+    for (const name of NAMES.toReversed()) {
+      await this.processes.end(name, 'SIGTERM')
+      for (let minute = 0; minute < 2; minute++) {
+        if (name === 'jackdaw-2') await this.#nextDeclinedCopy()
+        await this.serve(1)
+      }
+      this.processes.start(name)
+      await this.processes.ready(name)
+    }
+  }
+
+  async #nextDeclinedCopy(): Promise<void> {
+    const { adminUrl } = this.processes.members.get('jackdaw-0') as Process
+    const count = async (): Promise<string | undefined> =>
+      /^jackdaw_replica_entries_rejected_total .*/m.exec(await (await fetch(`${adminUrl}/metrics`)).text())?.[0]
+    const before = await count()
+    await until(async () => (await sleep(500).then(count)) !== before, 'a declined copy')
   }
 
   /** Waits until every slot has a replica. That takes seconds, which would count as an hour. */
@@ -103,6 +128,12 @@ class MonitoredCluster {
       series,
       values: this.#scrapes.map((values) => values.get(series) ?? 'stale').join(' '),
     }))
+  }
+
+  /** Repeats a failed write, because members on a busy machine pause and then refuse writes. */
+  #set(keys: readonly string[], value: string): Promise<void> {
+    const pairs = Object.fromEntries(keys.map((key) => [key, value]))
+    return until(() => setPairs(this.#url, pairs).then(() => true), 'a write')
   }
 
   get #url(): string {
@@ -144,7 +175,7 @@ for (const profile of Object.keys(PROFILES)) {
         await cluster.serve(30)
         expectations.push(expectation(cluster, 'rate(jackdaw_evictions_total[15m]) > 0', '{}'))
       }
-      await cluster.roll()
+      await (profile === 'cache' ? cluster.rollSlowly() : cluster.roll())
       await cluster.settle()
       await cluster.serve(16)
       expectations.push(expectation(cluster, 'count_over_time(ALERTS{alertstate="firing"}[1d])'))

@@ -35,7 +35,9 @@ tests:
           path: spec.groups[0].rules
           content:
             alert: JackdawMemberMissing
-            expr: min(jackdaw_members{state="alive",namespace="caches",pod=~"jackdaw-[0-9]+"}) < 5
+            expr: >-
+              min(jackdaw_members{state="alive",namespace="caches",pod=~"jackdaw-[0-9]+"}) < 5
+              unless time() - max(jackdaw_process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"}) < 120
             for: 5m
             labels: { severity: warning }
             annotations:
@@ -54,6 +56,7 @@ tests:
           path: "spec.groups[0].rules[2].expr"
           value: >-
             max(jackdaw_members{state="alive",namespace="caches",pod=~"jackdaw-[0-9]+"}) != min(jackdaw_members{state="alive",namespace="caches",pod=~"jackdaw-[0-9]+"})
+            unless time() - max(jackdaw_process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"}) < 120
             or sum(jackdaw_slots{role="primary",namespace="caches",pod=~"jackdaw-[0-9]+"}) > 16384
       - equal:
           path: "spec.groups[0].rules[5].expr"
@@ -69,7 +72,7 @@ tests:
       autoscaling: { enabled: true, minReplicas: 4 }
       metrics.prometheusRule.enabled: true
     asserts:
-      - matchRegex: { path: "spec.groups[0].rules[1].expr", pattern: "< 4$" }
+      - matchRegex: { path: "spec.groups[0].rules[1].expr", pattern: "< 4 unless" }
   - it: omits disabled alerts
     template: templates/prometheusrule.yaml
     set:
