@@ -10,19 +10,42 @@
  * copy has would be lost. Therefore, while a slot has a responsive in-sync replica, such a replica
  * must acknowledge each write. A store also waits until the in-sync set of the slot allows the
  * confirmation (`in-sync-sets.ts`).
+ *
+ * Consecutive writes to a slot that travel in the same messages share one wait.
  */
 import type { Clock, Timer } from '../../lib/clock.ts'
+import type { Term } from '../../placement/index.ts'
 import type { SlotTable } from '../core/slot-table.ts'
 import { TICK_MS } from '../options.ts'
 import { ReplicaState, type ReplicationSender } from '../stream/sender.ts'
 import type { InSyncSets } from './in-sync-sets.ts'
 import type { Replicas } from './replicas.ts'
 
+/** Writes share a wait only if their deadlines differ by at most this much. */
+const SHARED_DEADLINE_MS = 10
+
+/** A wait for acknowledgements, with all facts from which it was set up. */
+interface Wait {
+  readonly slot: number
+  readonly all: boolean
+  readonly term: Term
+  readonly deadlineMs: number
+  readonly streams: readonly Stream[]
+  readonly callbacks: ((confirmed: boolean) => void)[]
+}
+
+interface Stream extends Pick<ReplicationSender, 'writtenSequence' | 'isLeaving' | 'isSilent'> {
+  readonly sender: ReplicationSender
+  readonly state: ReplicaState
+}
+
 export class AckWaiters {
   readonly #clock: Clock
   readonly #replicas: Pick<Replicas, 'of'>
   readonly #table: Pick<SlotTable, 'isPrimary' | 'knownTerm'>
   readonly #sets: Pick<InSyncSets, 'confirms' | 'listeners'>
+  /** The latest wait, until it ends. */
+  #latest: Wait | null = null
 
   constructor(
     clock: Clock,
@@ -49,13 +72,47 @@ export class AckWaiters {
    * or with false as soon as success is impossible or `timeoutMs` has passed.
    */
   waitForAck(slot: number, all: boolean, timeoutMs: number, done: (confirmed: boolean) => void): void {
+    const deadlineMs = this.#clock.cachedNow() + timeoutMs
+    const latest = this.#latest
+    if (
+      latest?.slot === slot &&
+      latest.all === all &&
+      Math.abs(latest.deadlineMs - deadlineMs) <= SHARED_DEADLINE_MS &&
+      this.#isCurrent(latest)
+    ) {
+      latest.callbacks.push(done)
+      return
+    }
+    const streams = this.#replicas.of(slot).map((sender) => {
+      const { writtenSequence, isLeaving, isSilent } = sender
+      return { sender, writtenSequence, isLeaving, isSilent, state: sender.state(slot) }
+    })
+    this.#latest = { slot, all, term: this.#table.knownTerm(slot), deadlineMs, streams, callbacks: [done] }
+    this.#begin(this.#latest, timeoutMs)
+  }
+
+  /** Whether a new wait would be for the same messages to the same replicas. */
+  #isCurrent({ slot, term, streams }: Wait): boolean {
+    const senders = this.#replicas.of(slot)
+    if (senders.length !== streams.length || term !== this.#table.knownTerm(slot)) return false
+    return streams.every(
+      ({ sender, writtenSequence, isLeaving, isSilent, state }, i) =>
+        sender === senders[i] &&
+        sender.writtenSequence === writtenSequence &&
+        sender.isLeaving === isLeaving &&
+        sender.isSilent === isSilent &&
+        sender.state(slot) === state,
+    )
+  }
+
+  #begin(wait: Wait, timeoutMs: number): void {
+    const { slot, all, term, callbacks } = wait
     const staying = this.#replicas.of(slot).filter(({ isLeaving }) => !isLeaving)
     const counted = staying.length > 0 ? staying : this.#replicas.of(slot)
     const complete = this.#replicas.of(slot).filter((one) => one.state(slot) === ReplicaState.InSync && !one.isSilent)
     const open = new Set([...counted, ...complete])
     const held = new Set<ReplicationSender>()
     const cancels: (() => void)[] = []
-    const term = this.#table.knownTerm(slot)
     let isVoid = false
     let isHeld = false
     let over = false
@@ -65,7 +122,8 @@ export class AckWaiters {
       timer.cancel()
       this.#sets.listeners.delete(confirm)
       for (const cancel of cancels) cancel()
-      done(confirmed)
+      if (this.#latest === wait) this.#latest = null
+      for (const done of callbacks) done(confirmed)
     }
     const confirm = (): void => {
       // A replica can acknowledge the write first, and be found in sync afterwards.

@@ -346,6 +346,11 @@ export class ReplicationSender {
     return this.#nextSequence - 1
   }
 
+  /** The sequence number of the message that has the latest frame. It may be unfinished. */
+  get writtenSequence(): number {
+    return this.#frames.bytes > 0 ? this.#nextSequence : this.#nextSequence - 1
+  }
+
   /**
    * For how long the replica has been silent while it has a backlog, in ms. 0 without a backlog.
    */
@@ -521,7 +526,7 @@ export class ReplicationSender {
    */
   onAllAcknowledged(done: (arrival: Arrival) => void, slot: number = ALL_SLOTS): () => void {
     this.#rejectLost()
-    const sequence = this.#frames.bytes > 0 ? this.#nextSequence : this.#nextSequence - 1
+    const sequence = this.writtenSequence
     if (this.#closed) done('gone')
     else if (this.#ackedSequence >= sequence) done('held')
     else {
