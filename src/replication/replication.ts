@@ -85,6 +85,7 @@ export class Replication {
   readonly #lifecycle: Lifecycle
   readonly #scheduler: Scheduler
   #view = new ClusterView({ ringNames: [], present: [], confirmedGone: [], replicas: 0 })
+  #otherMembers: readonly string[] = []
   #closed = false
   readonly #announceRoutesSoon: () => void
   /** Whether the slot table has changed a term or a role since the last call of `routesChanged`. */
@@ -352,8 +353,7 @@ export class Replication {
   }
 
   otherMembers(): readonly string[] {
-    const { name } = this.#context.self()
-    return [...this.#view.present()].map((member) => member.name).filter((other) => other !== name)
+    return this.#otherMembers
   }
 
   /** Members that cannot be reached but may still serve their slots. */
@@ -512,6 +512,9 @@ export class Replication {
 
   setView(view: ClusterView): void {
     this.#view = view
+    this.#otherMembers = Array.from(view.present(), ({ name }) => name).filter(
+      (name) => name !== this.#context.self().name,
+    )
     this.#localReplicas.markSilentOutOfSync(this.#context.clock.now())
     // Whether a replica may evict for a snapshot depends on who is absent or leaving.
     for (const sender of this.#replicas.all()) sender.retrySnapshots()
