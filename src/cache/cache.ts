@@ -23,7 +23,16 @@ import type { ChangeListener } from '../model/key-event.ts'
 import type { Timing } from '../model/timing.ts'
 import type { Limits } from './context.ts'
 import type { BatchResponses } from './execute/batch-runner.ts'
-import type { AckMode, KeyGroup, OnOutcome, Operation, OperationBatch, Outcome, Requester } from './operation.ts'
+import type {
+  AckMode,
+  KeyGroup,
+  OnOutcome,
+  Operation,
+  OperationBatch,
+  Outcome,
+  PipelinedUnit,
+  Requester,
+} from './operation.ts'
 import type { Call } from './remote/member-calls.ts'
 import type { ResponseRoom } from './response-room.ts'
 import type { Topology } from './topology/topology.ts'
@@ -223,8 +232,11 @@ export interface Cluster {
    * receivers. Fails with `PARTLY_PUBLISHED` if a member has neither confirmed the message nor left
    * the cluster within `forwardTimeoutMs`. The text of that error says how many subscribers got the
    * message.
+   *
+   * If no later message can overtake this one, `sent` is called during this call. Otherwise a
+   * caller that needs the order must wait for `done`.
    */
-  publish(channel: Buffer, message: Buffer, done: Done<number>): void
+  publish(channel: Buffer, message: Buffer, done: Done<number>, sent?: () => void): void
 
   /**
    * Sends a request to other members, and returns their responses in any order. A member may get
@@ -362,6 +374,11 @@ export interface Cache {
    * operation.
    */
   keepsOrder(operation: Operation): boolean
+  /**
+   * Like `keepsOrder`, for a transaction or script. The caller then passes `unit` to `transact` or
+   * `atomically`. The request must not have to wait for response memory, and must not pause.
+   */
+  keepsUnitOrder(unit: PipelinedUnit): boolean
 
   /**
    * Fast path: executes the requests of a batch in order, and stops at the first request that would
@@ -382,10 +399,14 @@ export interface Cache {
    * Keys of one slot cost one message to its primary. Keys of several slots are locked first (see
    * `locks/cross-slot.ts`).
    */
-  transact(operations: readonly Operation[], each: OnOutcome, done: (error: CacheError | null) => void): void
-
+  transact(
+    operations: readonly Operation[],
+    each: OnOutcome,
+    done: (error: CacheError | null) => void,
+    unit?: PipelinedUnit,
+  ): void
   /** Executes a script or transaction without interruption. Its keys may be in any slots. */
-  atomically(request: AtomicRequest): void
+  atomically(request: AtomicRequest, unit?: PipelinedUnit): void
 
   /** Sets the function that executes the atomic requests of other members. */
   handleAtomic(handler: AtomicHandler): void

@@ -27,6 +27,7 @@ import {
   type OperationBatch,
   type Outcome,
   operationRow,
+  type PipelinedUnit,
   requesterOf,
   returnsValue,
 } from './operation.ts'
@@ -107,7 +108,16 @@ export class ClusterCache {
     this.#crossSlot = new CrossSlotTransactions(context, locks, reads)
     this.#batches = new BatchSender(context, this.#router, reads, this.#counters)
     const peerRunner = batchRunner(this.#peerCounters)
-    new BatchServer(context, this.#router, this.#executor, peerRunner, this.#batches, reads, this.#counters)
+    new BatchServer(
+      context,
+      this.#router,
+      this.#executor,
+      peerRunner,
+      this.#atomicRequests,
+      this.#batches,
+      reads,
+      this.#counters,
+    )
     this.orderedScan = new OrderedScan(context, fanOut)
     this.cursorScan = new CursorScan(context, fanOut)
     this.commands = new ClusterCommands(context, fanOut)
@@ -149,7 +159,7 @@ export class ClusterCache {
 
   #executeConfirmed(operation: Operation, slot: number, done: Done<Outcome>): void {
     operation.batch = EXECUTED
-    this.#executor.run(operation, slot, this.#confirmMs, (error, outcome) => {
+    const keptBytes = this.#executor.run(operation, slot, this.#confirmMs, (error, outcome) => {
       // A `NoRoomError` means that the operation must wait for response memory and be retried. This
       // error is reported synchronously, so the caller has not reused `operation` yet, and it can
       // still be copied for the retry.
@@ -157,6 +167,7 @@ export class ClusterCache {
       else if (error === null) done(null, outcome)
       else done(error, null)
     })
+    if (operation.room?.isBehind) operation.room.collected(keptBytes)
   }
 
   /** Executes a RENAME or COPY whose keys are in different slots, as a transaction. */
@@ -180,22 +191,35 @@ export class ClusterCache {
     return route !== null && route !== 'here' && this.#batches.takes(operation, route)
   }
 
+  keepsUnitOrder(unit: PipelinedUnit): boolean {
+    if (unit.batch <= 0) return unit.batch === EXECUTED
+    const route = this.#ownership.route(unit.slot)
+    return route !== null && route !== 'here' && this.#batches.takesUnit(unit, route)
+  }
+
   executeBatch(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number {
     return this.#batchRunner.execute(batch, responses, each)
   }
 
-  transact(operations: readonly Operation[], each: OnOutcome, done: Finished): void {
+  transact(operations: readonly Operation[], each: OnOutcome, done: Finished, unit?: PipelinedUnit): void {
     const room = operations.find(returnsValue)?.room ?? null
     if (room === null || room.take(UNKNOWN_BYTES)) {
-      this.#transact(operations, room, each, done)
+      this.#transact(operations, room, each, done, unit)
       return
     }
+    if (unit !== undefined) unit.batch = 0
     const list = operations.map((operation) => operation.copy())
     const request = { room, requester: requesterOf(list), fail: done }
     whenRoom(this.context.clock, request, UNKNOWN_BYTES, () => this.#transact(list, room, each, done))
   }
 
-  #transact(operations: readonly Operation[], room: ResponseRoom | null, each: OnOutcome, done: Finished): void {
+  #transact(
+    operations: readonly Operation[],
+    room: ResponseRoom | null,
+    each: OnOutcome,
+    done: Finished,
+    unit?: PipelinedUnit,
+  ): void {
     const slots = new Set<number>()
     for (const operation of operations) {
       const refusal = this.check.refusalOf(operation)
@@ -225,11 +249,12 @@ export class ClusterCache {
         : strongestAck(operations) === AckMode.Local && areAllHere()
     if (mayRunHere && operations.every(({ bytes }) => this.#largeWrites.mayBegin(slot, bytes))) {
       this.#counters.localTotal++
+      if (unit !== undefined) unit.batch = EXECUTED
       this.#executor.runAll(operations, slot, this.#confirmMs, counted, done)
       return
     }
     const list = operations.map((operation) => operation.copy())
-    if (slots.size === 1) this.#router.run(transactionRequest(list, slot, this.#executor, counted, done))
+    if (slots.size === 1) this.#forwardUnit(transactionRequest(list, slot, this.#executor, counted, done), unit)
     else if (!mayRunHere) this.#transactAcross(list, room, counted, done)
     else {
       // This member is the primary of all slots, but a large write must first wait for memory. Wait
@@ -268,34 +293,34 @@ export class ClusterCache {
     })
   }
 
-  atomically(request: AtomicRequest): void {
+  atomically(request: AtomicRequest, unit?: PipelinedUnit): void {
     const { room = null, requester, done } = request
-    if (room === null || room.take(UNKNOWN_BYTES)) this.#atomically(request)
-    else whenRoom(this.context.clock, { room, requester, fail: done }, UNKNOWN_BYTES, () => this.#atomically(request))
+    if (room === null || room.take(UNKNOWN_BYTES)) {
+      this.#atomically(request, unit)
+      return
+    }
+    if (unit !== undefined) unit.batch = 0
+    whenRoom(this.context.clock, { room, requester, fail: done }, UNKNOWN_BYTES, () => this.#atomically(request))
   }
 
-  #atomically(request: AtomicRequest): void {
+  #atomically(request: AtomicRequest, unit?: PipelinedUnit): void {
     this.#counters.transactionsTotal++
     const { keys, ack, requester, room = null, timing = null, done } = request
     if (this.#ownership.wasPaused) {
       done(unknownAge())
       return
     }
-    if (ack === AckMode.Local && keys.every((key) => this.#isWhollyHere(slotOf(key, 0, key.length)))) {
-      const { changes } = this.#disk
+    const slots = keys.map((key) => slotOf(key, 0, key.length))
+    const slot = slots[0] as number
+    const isOnOneSlot = slots.length > 0 && slots.every((other) => other === slot)
+    const isHere = isOnOneSlot
+      ? this.#isWhollyHere(slot)
+      : ack === AckMode.Local && slots.every((other) => this.#isWhollyHere(other))
+    if (isHere) {
       this.#counters.localTotal++
-      const rest = this.#runUnit(this.#operations, request)
-      if (rest instanceof Promise) {
-        this.#atomicRequests.finishLater(rest, slotOf(keys[0] as Buffer), ack, changes, this.#confirmMs, done)
-        return
-      }
-      const finished = this.#disk.changes > changes ? this.#disk.join(this.#confirmMs, done) : done
-      finished(null)
-      return
-    }
-    const slots = new Set(keys.map((key) => slotOf(key, 0, key.length)))
-    const [slot] = slots
-    if (slots.size === 1 && slot !== undefined) this.#atomicRequests.run(request, slot)
+      if (unit !== undefined) unit.batch = EXECUTED
+      this.#atomicRequests.execute(request, slot, ack, this.#confirmMs, timing, done)
+    } else if (isOnOneSlot) this.#forwardUnit(this.#atomicRequests.requestFor(request, slot), unit)
     else
       this.#crossSlot.run({
         keys,
@@ -368,6 +393,16 @@ export class ClusterCache {
     if (route !== 'here' && acceptsReplica(operation) && this.#askCopy(operation, slot, route, done)) return
     if (route !== null && route !== 'here' && this.#batches.send(operation, slot, route, done)) return
     this.#router.run(this.#requestFor(operation, slot, done))
+  }
+
+  /** Forwards a transaction or script: in a batch if it is pipelined, and otherwise alone. */
+  #forwardUnit(request: RemoteRequest, unit: PipelinedUnit | undefined): void {
+    if (unit !== undefined) {
+      const route = this.#ownership.route(unit.slot)
+      if (route !== null && route !== 'here' && this.#batches.sendUnit({ request, unit }, route)) return
+      unit.batch = 0
+    }
+    this.#router.run(request)
   }
 
   /**

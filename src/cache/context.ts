@@ -21,4 +21,6 @@ export interface Context {
   readonly name: () => string
   readonly limits: Limits
   readonly forwardTimeoutMs: number
+  /** The feature level that the cluster uses now (`model/peer-protocol.ts`). */
+  readonly featureLevel: () => number
 }

@@ -37,7 +37,16 @@ import type { BatchResponses } from './execute/batch-runner.ts'
 import type { OperationCheck } from './execute/operation-check.ts'
 import { LocalDatabase } from './local-database.ts'
 import { executeMany, type Failure, operationsOf } from './many-operations.ts'
-import { AckMode, ExpiryMode, type OnOutcome, Op, Operation, type OperationBatch, type Outcome } from './operation.ts'
+import {
+  AckMode,
+  ExpiryMode,
+  type OnOutcome,
+  Op,
+  Operation,
+  type OperationBatch,
+  type Outcome,
+  type PipelinedUnit,
+} from './operation.ts'
 import type { ClusterCommands } from './remote/cluster-commands.ts'
 import type { CursorScan } from './scan/cursor-scan.ts'
 import type { OrderedScan } from './scan/ordered-scan.ts'
@@ -124,6 +133,10 @@ export class Database implements Cache {
     return this.#cache.keepsOrder(operation)
   }
 
+  keepsUnitOrder(unit: PipelinedUnit): boolean {
+    return this.#cache.keepsUnitOrder(unit)
+  }
+
   executeBatch(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number {
     if (this.database !== 0) return 0
     const { buffer, count, keyStart, keyEnd } = batch
@@ -136,17 +149,25 @@ export class Database implements Cache {
     return executed
   }
 
-  transact(operations: readonly Operation[], each: OnOutcome, done: (error: CacheError | null) => void): void {
+  transact(
+    operations: readonly Operation[],
+    each: OnOutcome,
+    done: (error: CacheError | null) => void,
+    unit?: PipelinedUnit,
+  ): void {
     for (const operation of operations) this.#storeKeys(operation)
-    this.#cache.transact(operations, each, done)
+    this.#cache.transact(operations, each, done, unit)
   }
 
-  atomically(request: AtomicRequest): void {
-    this.#cache.atomically({
-      ...request,
-      keys: request.keys.map((key) => storedKey(this.database, key)).concat(request.storedKeys ?? []),
-      run: (execute) => request.run(this.#executeStored(execute)),
-    })
+  atomically(request: AtomicRequest, unit?: PipelinedUnit): void {
+    this.#cache.atomically(
+      {
+        ...request,
+        keys: request.keys.map((key) => storedKey(this.database, key)).concat(request.storedKeys ?? []),
+        run: (execute) => request.run(this.#executeStored(execute)),
+      },
+      unit,
+    )
   }
 
   handleAtomic(handler: AtomicHandler): void {

@@ -44,14 +44,15 @@ export function readsOf(keys: readonly Buffer[], maxStaleMs: number): Operations
 
 /**
  * Executes operations concurrently, each at its own primary. Operations on one key keep their
- * order. `done` gets the most serious error, and all failures in the order of their occurrence.
+ * order if `cache` has `keepsOrder`, which reads do not need.
+ * `done` gets the most serious error, and all failures in the order of their occurrence.
  *
  * Once the results exceed `SMALL_RESULT_BYTES`, further operations wait for response memory. Once
  * an operation has waited for its primary in vain, those that have not begun fail too. Otherwise a
  * long list would wait for one timeout after the other.
  */
 export function executeMany(
-  cache: Pick<Cache, 'execute' | 'keepsOrder'>,
+  cache: Pick<Cache, 'execute'> & Partial<Pick<Cache, 'keepsOrder'>>,
   clock: Clock,
   operations: Operations,
   each: OnOutcome,
@@ -66,35 +67,37 @@ export function executeMany(
   let timeout: CacheError | null = null
   let room: ResponseRoom | null = null
   let resultBytes = 0
+  let open = 0
   const begin = (index: number, onFinish: () => void): boolean => {
-    const isIdle = unanswered === undefined || unanswered.size === 0
-    if (!isIdle && room?.isWaiting === true) return false
+    if (open > 0 && room?.isWaiting === true) return false
     const operation = operations.at(index) as Operation
     const { code, key, keyStart, keyEnd } = operation
     const hasResult = returnsValue(operation)
     const hasRoom = resultBytes <= SMALL_RESULT_BYTES || room === null || room.take(UNKNOWN_BYTES)
-    let hash = isIdle ? null : hashOf(key, keyStart, keyEnd)
+    let hash = open === 0 || unanswered === undefined ? null : hashOf(key, keyStart, keyEnd)
     const earlier = hash === null ? undefined : unanswered?.get(hash)
     if (earlier !== undefined) {
       // Ask with a copy, because `keepsOrder` adds the prefix of the database to the key.
       const { batch } = earlier
-      if (!hasRoom || !cache.keepsOrder(Object.assign(operation.copy(), { batch }))) return false
+      if (!hasRoom || !cache.keepsOrder?.(Object.assign(operation.copy(), { batch }))) return false
       operation.batch = batch
     }
     let isAnswered = false
+    let isLate = false
     let onKey: typeof earlier
     const finish: Done<Outcome> = (error, outcome) => {
       isAnswered = true
+      if (isLate) open--
       if (onKey !== undefined && --onKey.count === 0) unanswered?.delete(hash as number)
       if (error === null) {
         // `Outcome.length` is the size of the whole value, of which only a GET returns all.
         if (hasResult) resultBytes += code === Op.Get ? outcome.length : (outcome.entry?.bytes ?? 0)
-        if (resultBytes > SMALL_RESULT_BYTES) room?.collected(resultBytes)
+        if (resultBytes > SMALL_RESULT_BYTES || room?.isBehind) room?.collected(resultBytes)
         each(index, outcome)
       } else {
         failures.push({ index, error })
         if (worse(error, worst)) worst = error
-        if (onKey !== undefined && error.code === 'TRY_AGAIN') timeout = error
+        if (isLate && error.code === 'TRY_AGAIN') timeout = error
       }
       onFinish()
     }
@@ -107,6 +110,9 @@ export function executeMany(
     // `UserCache` sets the room only when it executes an operation.
     room ??= operation.room
     if (isAnswered) return true
+    isLate = true
+    open++
+    if (cache.keepsOrder === undefined) return true
     hash ??= hashOf(key, keyStart, keyEnd)
     unanswered ??= new Map()
     onKey = unanswered.getOrInsert(hash, { count: 0, batch: 0 })
@@ -143,40 +149,6 @@ export function deleteMany(
   return new Promise((resolve, reject) =>
     executeMany(cache, clock, operations, count, (error) => (error === null ? resolve(deleted) : reject(error))),
   )
-}
-
-/**
- * Groups the operations by slot, and executes each group as one transaction, independently of the
- * other groups. `done` gets the most serious error.
- */
-export function executeBySlot(
-  cache: Cache,
-  clock: Clock,
-  operations: readonly Operation[],
-  each: OnOutcome,
-  done: (error: CacheError | null) => void,
-): void {
-  const groups = [...Map.groupBy(operations.keys(), (index) => operations[index]?.slotIn(cache.database)).values()]
-  const errors: (CacheError | null)[] = groups.map(() => null)
-  const begin = (group: number, onFinish: () => void): boolean => {
-    const indices = groups[group] as number[]
-    const own = indices.map((index) => operations[index] as Operation)
-    const finish = (error: CacheError | null): void => {
-      errors[group] = error
-      onFinish()
-    }
-    if (own.length > 1) {
-      cache.transact(own, (i, outcome) => each(indices[i] as number, outcome), finish)
-    } else {
-      // A lone operation needs no transaction, and `execute` can forward it in a batch with others.
-      cache.execute(own[0] as Operation, (error, outcome) => {
-        if (outcome !== null) each(indices[0] as number, outcome)
-        finish(error)
-      })
-    }
-    return true
-  }
-  beginEach(clock, groups.length, begin, () => done(worstOf(errors)))
 }
 
 /**

@@ -211,6 +211,19 @@ export const ACK_MODES: ReadonlyMap<string, AckMode> = new Map<string, AckMode>(
  */
 export const EXECUTED = -1
 
+/** A transaction or script on one slot whose caller does not wait for earlier responses. */
+export interface PipelinedUnit {
+  readonly slot: number
+  /** The approximate size of the request. */
+  readonly bytes: number
+  readonly writes: boolean
+  readonly ack: AckMode
+  /** Identifies the client connection, as `ResponseRoom.account` does. */
+  readonly account: object
+  /** Keeps the order, as `Operation.batch` does. */
+  batch: number
+}
+
 /** The highest `maxStaleMs` that a read may specify: one day. */
 export const MAX_STALE_MS = 86_400_000
 
@@ -548,6 +561,8 @@ export class OperationBatch extends RequestBatch {
   anyType = false
   /** If true, all requests are plain SETs and form one atomic unit: all are executed, or none. */
   isUnit = false
+  /** If true, the batch stops at its first write, which must wait for a replica. */
+  readsOnly = false
   /** How stale a replica may be to answer the reads of this batch, in ms. */
   maxStaleMs = 0
 }

@@ -45,6 +45,13 @@ export const RESPONSE_WINDOW_BYTES = 4 * 1024 * 1024
  * the other operations in their batch.
  */
 export const MAX_BATCHED_BYTES = 16 * 1024
+/** The same limit for a transaction, or for a script with its source. */
+export const MAX_BATCHED_UNIT_BYTES = 64 * 1024
+/**
+ * After this time, the receiver of a batch begins no further transaction or script of it, and the
+ * sender sends the rest again. Higher: other clients wait longer. Lower: more round trips.
+ */
+export const MAX_BATCH_EXECUTION_MS = 25
 /**
  * A batch that reaches this size is sent without waiting for the end of the event-loop turn.
  * Higher: fewer messages, longer waits.

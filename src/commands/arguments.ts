@@ -36,6 +36,11 @@ export class Arguments {
    */
   #bounds = new Int32Array(2 * INITIAL_CAPACITY)
 
+  /** The bytes from the start of the first argument to the end of the last one. */
+  get span(): number {
+    return this.end(this.count - 1) - this.start(0)
+  }
+
   start(i: number): number {
     return this.#bounds[2 * i] as number
   }

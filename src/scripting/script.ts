@@ -33,15 +33,37 @@ export interface Script {
    * iterate over all keys.
    */
   readonly listsKeys: boolean
+  /**
+   * False only if the script certainly calls neither PUBLISH, SPUBLISH nor SCAN. That is known only
+   * if each of its calls has the form `redis.call('NAME', ...)`.
+   */
+  readonly mayLeaveSlot: boolean
 }
 
 const NEWLINE = 0x0a
 
+/** Skips the harmless parts of a Lua source, to find each other way to the object `redis`. */
+const TOKENS = new RegExp(
+  [
+    // Long strings and comments. One without an end matches too, which keeps the search linear.
+    /(?:--)?\[(?<level>=*)\[.*?(?:\]\k<level>\]|$)|--[^\n\r]*/,
+    /"[^"\\]*(?:\\.[^"\\]*){0,1000}"|'[^'\\]*(?:\\.[^'\\]*){0,1000}'/,
+    /\b(?:redis|server)\.p?call\s*\(\s*['"](?!s?publish|scan)[\w.]+['"]\s*[,)]/,
+    /\b(?:redis|server)\.(?!p?call)\w/,
+    /(?<unknown>['"]|\b(?:redis|server|_G|getfenv|load|loadstring)\b)/,
+  ]
+    .map(({ source }) => source)
+    .join('|'),
+  'gis',
+)
+
 /** Parses the shebang line of a script. Throws an error with Redis's message if it is malformed. */
 export function parseScript(body: Buffer): Script {
   const sha = hash('sha1', body, 'hex')
-  const listsKeys = /(['"])(scan|keys)\1/i.test(body.toString('latin1'))
-  if (body.toString('latin1', 0, 2) !== '#!') return { sha, body, source: body, flags: null, listsKeys }
+  const text = body.toString('latin1')
+  const listsKeys = /(['"])(scan|keys)\1/i.test(text)
+  const mayLeaveSlot = text.matchAll(TOKENS).some(({ groups }) => groups?.['unknown'] !== undefined)
+  if (body.toString('latin1', 0, 2) !== '#!') return { sha, body, source: body, flags: null, listsKeys, mayLeaveSlot }
   const end = body.indexOf(NEWLINE)
   if (end < 0) throw new Error('Invalid script shebang')
   const [engine, ...options] = body.toString('latin1', 0, end).trim().split(/\s+/)
@@ -55,5 +77,5 @@ export function parseScript(body: Buffer): Script {
       flags.add(flag)
     }
   }
-  return { sha, body, source: body.subarray(end), flags, listsKeys }
+  return { sha, body, source: body.subarray(end), flags, listsKeys, mayLeaveSlot }
 }

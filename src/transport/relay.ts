@@ -112,6 +112,11 @@ export class Relay {
     else this.#callVia(via, to, kind, body, timeoutMs, done)
   }
 
+  /** Whether a call to the member needs no relay. */
+  isOpen(name: string): boolean {
+    return this.#calls.isOpen(name)
+  }
+
   /** Whether a call to the member could be sent, directly or through another member. */
   reaches(name: string): boolean {
     if (this.#calls.isOpen(name)) return true

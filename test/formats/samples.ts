@@ -18,6 +18,7 @@ import {
   writeError,
   writeOutcome,
 } from '../../src/cache/remote/operation-messages.ts'
+import type { RemoteRequest } from '../../src/cache/remote/remote-request.ts'
 import { NoRoomError } from '../../src/cache/response-room.ts'
 import { Arguments, argumentsOf } from '../../src/commands/arguments.ts'
 import * as atomic from '../../src/commands/execute/atomic-commands.ts'
@@ -394,6 +395,16 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
       const batch = new Batch().open('a', 'plain', 1, 0, 0)
       batch.add(operationOf(Op.Set), 1, ignore)
       batch.add(operationOf(Op.Get), 2, ignore, 300)
+      out.raw(batch.body(MS))
+    },
+    (from) => [from.u16(), from.u48(), [1, 2].map(() => [from.u16(), readOperation(from, new Operation())])],
+  ),
+  'batch with units': sample(
+    (out) => {
+      const batch = new Batch().open('a', 'plain', 1, 0, 0)
+      const unit = { slot: 1, bytes: 0, writes: true, ack: AckMode.Local, account: {}, batch: 0 }
+      for (const kind of [CallKind.TRANSACTION, CallKind.FUNCTION])
+        batch.addUnit({ request: { kind } as RemoteRequest, unit }, text('call'))
       out.raw(batch.body(MS))
     },
     (from) => [from.u16(), from.u48(), [1, 2].map(() => [from.u16(), readOperation(from, new Operation())])],

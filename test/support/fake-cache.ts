@@ -153,6 +153,10 @@ export class FakeCache implements Cache {
     return false
   }
 
+  keepsUnitOrder(): boolean {
+    return false
+  }
+
   /** All requests use `execute`. */
   executeBatch(): number {
     return 0

@@ -10,6 +10,7 @@ import type { SlotOwnership } from '../../src/cache/ownership.ts'
 import { type Clock, SystemClock } from '../../src/lib/clock.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { HybridClock } from '../../src/model/hybrid-clock.ts'
+import { FEATURE_LEVEL } from '../../src/model/peer-protocol.ts'
 import { ChangeStream } from '../../src/replication/core/change-stream.ts'
 import { createStore, type EvictionPolicy, type Store } from '../../src/store/index.ts'
 import { singleMemberInfo } from './fake-topology.ts'
@@ -50,6 +51,7 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
     acknowledge: () => {},
   })
   const clusterCache = new ClusterCache({
+    featureLevel: () => FEATURE_LEVEL,
     clock,
     random,
     hybrid,
@@ -105,6 +107,7 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
     calls: {
       call: (_name, _kind, _body, _timeoutMs, done) => done('unreachable', null),
       reaches: () => false,
+      isOpen: () => false,
       handle: () => {},
     },
     clusterInfo: singleMemberInfo('local'),

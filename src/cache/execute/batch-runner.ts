@@ -15,7 +15,7 @@ import { slotOf } from '../../model/slot.ts'
 import { MAKE_ROOM_BYTES } from '../../store/index.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
-import { IS_OPERATION, type OnOutcome, Op, type Operation, type OperationBatch } from '../operation.ts'
+import { IS_OPERATION, type OnOutcome, Op, type Operation, type OperationBatch, operationRow } from '../operation.ts'
 import type { RequestRouter } from '../remote/request-router.ts'
 import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
 import { SMALL_RESULT_BYTES } from '../response-room.ts'
@@ -90,10 +90,10 @@ export class BatchRunner {
     if (ownership.fenced || ownership.hasLockedSlots || ownership.hasUnconfirmedSlots) return 0
     // Give up early if this member cannot serve the first key. It then usually cannot serve the
     // other keys either.
-    if (count === 0) return 0
+    if (count === 0 || (batch.readsOnly && (valueStart[0] as number) >= 0)) return 0
     const firstSlot = slotOf(batch.buffer, batch.keyStart[0] as number, batch.keyEnd[0] as number)
     if (!ownership.isPrimary(firstSlot) && !this.#mayReadCopy(batch, 0, firstSlot)) return 0
-    const mayWrite = !ownership.refusesWrites && !this.#disk.isOn
+    const mayWrite = !batch.readsOnly && !ownership.refusesWrites && !this.#disk.isOn
     const nowMs = this.#context.hybrid.physicalMs()
     const found = this.#found
     this.#written.writer = this.#context.name()
@@ -198,7 +198,7 @@ export class BatchRunner {
     const { code } = operation
     const slot = batch.slot[i] as number
     if (this.#check.refusalOf(operation) !== null || !this.#largeWrites.mayBegin(slot, operation.bytes)) return -1
-    if (this.#disk.delays(operation)) return -1
+    if (this.#disk.delays(operation) || (batch.readsOnly && operationRow(code)?.writes)) return -1
     operation.maxResultBytes = SMALL_RESULT_BYTES
     const operations = this.#operations
     const { found, handle } = operations.state

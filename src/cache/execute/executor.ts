@@ -152,9 +152,12 @@ export class Executor {
     }
     const { changes } = this.#disk
     let effect: Effect = { asked: false, wrote: false }
-    const acknowledge = this.#ownership.unacknowledged(() => {
-      effect = run()
-    })
+    let acknowledge = (): void => {}
+    if (ack === AckMode.Local) effect = run()
+    else
+      acknowledge = this.#ownership.unacknowledged(() => {
+        effect = run()
+      })
     const { asked, wrote } = effect
     const waitsForDisk = needsDisk === 'if changed' ? this.#disk.changes > changes : needsDisk && asked
     const finished = waitsForDisk ? this.#disk.join(confirmMs, done) : done

@@ -27,6 +27,7 @@ import {
   TIMING_BYTES,
   writeTiming,
 } from './operation-messages.ts'
+import type { RemoteRequest, Request, Respond } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
 
 interface FunctionCall {
@@ -83,14 +84,20 @@ export class AtomicRequests {
     this.#executor = executor
     this.#runUnit = runUnit
     calls.handle(CallKind.FUNCTION, (from, body, respond) => {
-      if (respond !== null) this.#serve(from.name, body, new Timing(clock).start(), respond)
+      if (respond === null) return
+      const call = decodeFunction(body)
+      router.serve(this.peerRequest(from.name, call, new Timing(clock).start(), respond), call.timeoutMs)
     })
   }
 
-  /** Executes a request of this member's client at the primary of the slot. */
-  run(request: AtomicRequest, slot: number): void {
-    const { keys, ack, requester, room = null, timing = null, origin, stores, onResult, done } = request
-    this.#router.run({
+  /** Builds the request that brings a script or transaction of a client to the slot's primary. */
+  requestFor(request: AtomicRequest, slot: number): RemoteRequest {
+    const { keys, ack, requester, room = null, timing = null, origin, stores, onResult } = request
+    const done: Finished = (error) => {
+      remote.onEnd?.()
+      request.done(error)
+    }
+    const remote: RemoteRequest = {
       kind: CallKind.FUNCTION,
       slot,
       bytes: bytesOf(keys),
@@ -100,7 +107,7 @@ export class AtomicRequests {
       possiblyApplied: false,
       requester,
       room,
-      execute: (confirmMs) => this.#execute(request, slot, ack, confirmMs, timing, done),
+      execute: (confirmMs) => this.execute(request, slot, ack, confirmMs, timing, done),
       encode: (timeoutMs, _sentMs, heardBytes) =>
         encodeFunction({ slot, timeoutMs, heardBytes, ack, stores, keys, body: request.encode(), origin }),
       onResponse: (reader) => {
@@ -109,10 +116,12 @@ export class AtomicRequests {
         done(null)
       },
       fail: done,
-    })
+    }
+    return remote
   }
 
-  #execute(
+  /** Executes a request here, and waits for the replicas and the disk. */
+  execute(
     request: Parameters<RunUnit>[1],
     slot: number,
     ack: AckMode,
@@ -126,7 +135,7 @@ export class AtomicRequests {
       const rest = this.#runUnit(operations, request)
       if (!(rest instanceof Promise)) return
       continues = true
-      this.finishLater(rest, slot, ack, diskChanges, confirmMs, done)
+      this.#finishLater(rest, slot, ack, diskChanges, confirmMs, done)
     }
     this.#executor.runFunction(run, slot, ack, confirmMs, timing, (error) => {
       if (!continues) done(error)
@@ -138,7 +147,7 @@ export class AtomicRequests {
    * when the script ends. The slot stays locked until then. Afterwards, this method waits until the
    * replicas and the disk have the script's writes.
    */
-  finishLater(
+  #finishLater(
     rest: Promise<void>,
     slot: number,
     ack: AckMode,
@@ -158,16 +167,16 @@ export class AtomicRequests {
     })
   }
 
-  /** Executes a request of another member. */
-  #serve(from: string, request: Buffer, timing: Timing, respond: (response: Buffer) => void): void {
-    const { slot, timeoutMs, heardBytes, ack, stores, keys, body, origin } = decodeFunction(request)
+  /** Builds the request for a script or transaction that the member `from` has forwarded. */
+  peerRequest(from: string, call: FunctionCall, timing: Timing | null, respond: Respond): Request {
+    const { slot, heardBytes, ack, stores, keys, body, origin } = call
     const { handler } = this
     const [first] = keys
-    if (handler === null || first === undefined) {
-      respond(encodeError(new CacheError('INTERNAL', 'this member cannot execute the function')))
-      return
-    }
     const execute = (confirmMs: number): void => {
+      if (handler === null || first === undefined) {
+        respond(encodeError(new CacheError('INTERNAL', 'this member cannot execute the function')))
+        return
+      }
       const window = this.#router.responseWindow(from)
       if (!window.admits(heardBytes)) {
         respond(encodeWindowFull(window.sentBytes))
@@ -182,7 +191,7 @@ export class AtomicRequests {
         const produced = handler(body, keys, execute, databaseOf(first, 0))
         return produced instanceof Promise ? produced.then(keep) : keep(produced)
       }
-      this.#execute({ origin, stores, run }, slot, ack as AckMode, confirmMs, timing, (error) => {
+      this.execute({ origin, stores, run }, slot, ack as AckMode, confirmMs, timing, (error) => {
         window.sent(result.length)
         if (error !== null) respond(encodeError(error, timing))
         else if (result.length > MAX_UNIT_RESULT_BYTES)
@@ -198,7 +207,7 @@ export class AtomicRequests {
     }
     const fail = this.#router.refusal(slot, respond)
     const bytes = bytesOf(keys) + body.length
-    this.#router.serve({ slot, bytes, timing, execute, fail }, timeoutMs)
+    return { slot, bytes, timing, execute, fail }
   }
 }
 

@@ -11,6 +11,12 @@
  *       3 error     as in the response to a single operation
  *       4 retry     not executed: must be sent as a single request
  *       5 no room   as in the response to a single operation
+ *       7 unit      u32 length | the response to a transaction or script: done, or an error
+ *       8 postponed the last result: this request and the later ones must be sent again
+ *
+ * From feature level 1, a batch can contain units: transactions and scripts. A unit is encoded as
+ * an operation with a code of `UNIT_CODES` and no key. Its value is the body of the call that
+ * would carry the unit alone.
  *
  * Further bytes are ignored. A member that does not know this kind returns a failure and executes
  * nothing.
@@ -26,6 +32,9 @@ import { EXISTED, ResponseStatus, readVersion, WRITTEN, writeOutcome } from './o
 
 /** The maximum number of operations in one batch message. */
 export const MAX_BATCH_OPERATIONS = 2048
+
+/** The operation codes that mark a unit in a batch. No real operation has them. */
+export const UNIT_CODES = { transaction: 0x80 as Op, function: 0x81 as Op } as const
 
 const JSON_VALUE = 1
 const EXPIRES = 4

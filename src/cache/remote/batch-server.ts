@@ -4,29 +4,43 @@
  *
  * An operation is executed if this member is primary of its slot. A read that accepts stale data is
  * also executed if the local replica is fresh enough. Consecutive reads and writes without options
- * are looked up together, like those of a client. If writes wait for a replica, the response is
- * sent when all have their outcome.
+ * are looked up together, like those of a client. If writes wait for a replica or the disk, the
+ * response is sent when all have their outcome.
  *
  * An operation that would have to wait is returned unexecuted, and its sender repeats it as a
- * single request. The same happens if its result is large or no longer fits into the response, or
- * if it waits for the disk. Later operations on its slot are returned too, to keep their order.
+ * single request. The same happens if its result is large or no longer fits into the response. Later
+ * operations on its slot are returned too, to keep their order.
+ *
+ * Transactions and scripts (units) follow the same rules. They can take long, so the rest of a
+ * batch is postponed after `MAX_BATCH_EXECUTION_MS`.
  */
 
 import { CallKind } from '../../generated/peer.ts'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
 import type { Done } from '../../model/errors.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import type { BatchRunner } from '../execute/batch-runner.ts'
 import { DiskWait } from '../execute/disk-wait.ts'
 import type { Executor } from '../execute/executor.ts'
 import { AckMode, errorOfForwarded, Operation, OperationBatch, type Outcome } from '../operation.ts'
-import { CONFIRM_SHARE, MAX_BATCH_RESPONSE_BYTES } from '../options.ts'
+import { CONFIRM_SHARE, MAX_BATCH_EXECUTION_MS, MAX_BATCH_RESPONSE_BYTES } from '../options.ts'
 import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
-import { NoRoomError } from '../response-room.ts'
-import { MemberBatchResponses, readCommandBatch, writeResponse } from './batch-messages.ts'
+import { NoRoomError, SMALL_RESULT_BYTES } from '../response-room.ts'
+import { type AtomicRequests, decodeFunction } from './atomic-requests.ts'
+import { MemberBatchResponses, readCommandBatch, UNIT_CODES, writeResponse } from './batch-messages.ts'
 import type { BatchSender } from './batch-sender.ts'
-import { KNOWN_TERM, ResponseStatus, readOperation, writeError, writeOutcome } from './operation-messages.ts'
+import {
+  decodeRequest,
+  errorOfRequest,
+  KNOWN_TERM,
+  ResponseStatus,
+  readOperation,
+  writeError,
+  writeOutcome,
+} from './operation-messages.ts'
+import { peerRequest, type Request, type Respond } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
 
 const KEPT_BYTES = 1024 * 1024
@@ -74,6 +88,8 @@ export class BatchServer {
   readonly #router: RequestRouter
   readonly #executor: Executor
   readonly #sender: BatchSender
+  readonly #atomicRequests: AtomicRequests
+  readonly #confirmMs: number
   readonly #operation = new Operation()
   #response = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
   /**
@@ -92,7 +108,7 @@ export class BatchServer {
   #slot = 0
   /**
    * The slots for which an operation of the current batch was sent back unexecuted, because it must
-   * wait for the disk or has a large result. Later operations on these slots are sent back too, so
+   * wait or has a large result. Later operations on these slots are sent back too, so
    * that they do not overtake it.
    */
   readonly #heldSlots = new Set<number>()
@@ -114,6 +130,7 @@ export class BatchServer {
     router: RequestRouter,
     executor: Executor,
     batchRunner: BatchRunner,
+    atomicRequests: AtomicRequests,
     sender: BatchSender,
     replicaReads: ReplicaReads,
     counters: Counters,
@@ -122,21 +139,24 @@ export class BatchServer {
     this.#counters = counters
     this.#batchRunner = batchRunner
     this.#sender = sender
+    this.#atomicRequests = atomicRequests
+    // Wait for replicas as long as a single forwarded request would (see `RequestRouter.serve`).
+    this.#confirmMs = (context.forwardTimeoutMs / 2) * CONFIRM_SHARE
     this.#context = context
     this.#router = router
     this.#executor = executor
     this.#disk = new DiskWait(context.store)
-    context.calls.handle(CallKind.BATCH, (_from, body, respond) => {
-      if (respond !== null) this.#serve(body, respond)
+    context.calls.handle(CallKind.BATCH, (from, body, respond) => {
+      if (respond !== null) this.#serve(from.name, body, respond)
     })
   }
 
-  #serve(body: Buffer, respond: (response: Buffer) => void): void {
+  #serve(from: string, body: Buffer, respond: (response: Buffer) => void): void {
     const response = this.#response
     response.reset()
     if (this.#heldSlots.size > 0) this.#heldSlots.clear()
     this.#late = null
-    this.#execute(new ByteReader(body))
+    this.#execute(from, new ByteReader(body))
     this.#respond(respond)
     if (response.capacity > KEPT_BYTES) {
       this.#response = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
@@ -158,11 +178,12 @@ export class BatchServer {
     return this.#response.length + (this.#late?.bytes ?? 0) > MAX_BATCH_RESPONSE_BYTES
   }
 
-  #execute(reader: ByteReader): void {
+  #execute(from: string, reader: ByteReader): void {
     const count = reader.u16()
     this.#context.hybrid.pass(reader.u48())
     this.#single = 0
     let left = count
+    let firstUnitMs: number | undefined
     while (left > 0) {
       if (this.#single === 0 && this.#heldSlots.size === 0) {
         left -= this.#executeGroup(reader, left)
@@ -170,8 +191,16 @@ export class BatchServer {
       }
       try {
         const slot = reader.u16()
-        readOperation(reader, this.#operation)
-        this.#one(slot)
+        if (isUnit(readOperation(reader, this.#operation))) {
+          if (slot >= SLOT_COUNT) throw new MalformedError(`there is no slot ${slot}`)
+          const nowMs = this.#context.clock.now()
+          firstUnitMs ??= nowMs
+          if (nowMs - firstUnitMs > MAX_BATCH_EXECUTION_MS) {
+            this.#response.u8(ResponseStatus.Postponed)
+            break
+          }
+        }
+        this.#one(from, slot)
         left--
         this.#single--
       } catch (error) {
@@ -197,11 +226,11 @@ export class BatchServer {
     return executed
   }
 
-  #one(slot: number): void {
+  #one(from: string, slot: number): void {
     const operation = this.#operation
     const response = this.#response
     const { ownership } = this.#context
-    const error = errorOfForwarded(operation, slot)
+    const error = isUnit(operation) ? null : errorOfForwarded(operation, slot)
     if (error !== null) {
       writeError(response, error)
       return
@@ -209,29 +238,71 @@ export class BatchServer {
     this.#slot = slot
     if (this.#isFull) operation.maxResultBytes = 0
     const admission = this.#router.admission(slot)
-    if (this.#disk.delays(operation)) this.#heldSlots.add(slot)
     if (admission !== 'execute' && operation.maxStaleMs > 0) {
       this.#readCopy(slot)
     } else if (admission === 'forward') {
       this.#counters.refusedTotal++
       KNOWN_TERM.write(response.u8(ResponseStatus.Refused), ownership.term(slot))
     } else if (admission !== 'execute' || this.#isHeld(slot)) {
+      this.#heldSlots.add(slot)
       response.u8(ResponseStatus.RetrySingle)
-    } else if (operation.ack === AckMode.Local) {
+    } else if (isUnit(operation)) {
+      this.#runUnit(from, slot)
+    } else if (operation.ack === AckMode.Local && !this.#disk.delays(operation)) {
       this.#executor.run(operation, slot, 0, this.#done)
     } else {
       this.#runConfirmed(slot)
     }
   }
 
-  #runConfirmed(slot: number): void {
+  #runUnit(from: string, slot: number): void {
+    if (this.#isFull) {
+      // The size of the result is unknown, so the sender reserves what a small one can take.
+      this.#done(new NoRoomError(SMALL_RESULT_BYTES), null)
+      return
+    }
+    const window = this.#router.responseWindow(from)
+    const { resultBytes } = window
+    let isAnswered = false
+    let fill: Respond | null = null
+    const request = this.#decodeUnit(from, slot, (response) => {
+      isAnswered = true
+      if (response[0] === ResponseStatus.WindowFull) {
+        this.#heldSlots.add(slot)
+        this.#response.u8(ResponseStatus.RetrySingle)
+      } else if (fill === null) this.#response.u8(ResponseStatus.Unit).block(response)
+      else fill(new ByteWriter(response.length + 8).u8(ResponseStatus.Unit).block(response).view())
+    })
+    if (request.slot !== slot) throw new MalformedError(`a unit on another slot than ${slot}`)
+    request.execute(this.#confirmMs)
+    if (isAnswered) return
+    const late = this.#lateResponse()
+    fill = late.reserve()
+    late.bytes += window.resultBytes - resultBytes
+  }
+
+  #decodeUnit(from: string, slot: number, respond: Respond): Request {
+    const body = this.#operation.valueBytes()
+    if (this.#operation.code === UNIT_CODES.function)
+      return this.#atomicRequests.peerRequest(from, decodeFunction(body), null, respond)
+    const decoded = decodeRequest(CallKind.TRANSACTION, body)
+    const error = errorOfRequest(decoded)
+    if (error !== null) throw new MalformedError(error.message)
+    const router = this.#router
+    return peerRequest(decoded, this.#executor, router.responseWindow(from), respond, router.refusal(slot, respond))
+  }
+
+  /** Returns the response that waits for replicas or the disk, with all results so far. */
+  #lateResponse(): LateResponse {
     this.#late ??= new LateResponse()
-    const late = this.#late
-    late.append(this.#response)
+    this.#late.append(this.#response)
+    return this.#late
+  }
+
+  #runConfirmed(slot: number): void {
+    const late = this.#lateResponse()
     const fill = late.reserve()
-    // Wait for replicas as long as a single forwarded request would (see `RequestRouter.serve`).
-    const confirmMs = (this.#context.forwardTimeoutMs / 2) * CONFIRM_SHARE
-    const keptBytes = this.#executor.run(this.#operation, slot, confirmMs, (error, outcome) => {
+    const keptBytes = this.#executor.run(this.#operation, slot, this.#confirmMs, (error, outcome) => {
       // If the result is too large, later operations on this slot must not overtake this one, which
       // its sender will repeat. `NoRoomError` is reported synchronously, so the slot is added to
       // `#heldSlots` before the next operation of the batch runs.
@@ -257,4 +328,8 @@ export class BatchServer {
     if (mayRead) this.#executor.run(operation, slot, 0, this.#done)
     else this.#response.u8(ResponseStatus.RetrySingle)
   }
+}
+
+function isUnit({ code }: Operation): boolean {
+  return code === UNIT_CODES.transaction || code === UNIT_CODES.function
 }

@@ -3,14 +3,16 @@
  * operations are answered, so that unanswered ones can be retried. Batches are reused.
  */
 
+import { CallKind } from '../../generated/peer.ts'
 import { ByteReader, ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
 import type { Done } from '../../model/errors.ts'
 import type { Timing } from '../../model/timing.ts'
-import { type Op, Operation, type Outcome, operationRow, type Requester } from '../operation.ts'
+import { type Op, Operation, type Outcome, operationRow, type PipelinedUnit, type Requester } from '../operation.ts'
 import { FULL_BATCH_BYTES } from '../options.ts'
 import type { ResponseRoom } from '../response-room.ts'
-import { MAX_BATCH_OPERATIONS } from './batch-messages.ts'
+import { MAX_BATCH_OPERATIONS, UNIT_CODES } from './batch-messages.ts'
 import { readOperation, writeOperation } from './operation-messages.ts'
+import { possiblyApplied, type RemoteRequest } from './remote-request.ts'
 
 const COUNT_BYTES = 2
 const SENT_BYTES = 6
@@ -24,10 +26,21 @@ const CAPACITY = 512
 const NOBODY: Done<Outcome> = () => {}
 
 /** An operation that must be retried, with its callback. The operation is a deep copy. */
-export interface Unexecuted {
+export interface UnexecutedOperation {
   readonly operation: Operation
   readonly done: Done<Outcome>
 }
+
+/** A transaction or script in a batch. */
+export interface BatchedUnit {
+  readonly request: RemoteRequest
+  readonly unit: PipelinedUnit
+}
+
+export type Unexecuted = UnexecutedOperation | BatchedUnit
+
+/** The operation in which each unit is encoded. */
+const envelope = new Operation()
 
 /**
  * The operations of one connection on one slot that must be retried. Each connection has its own
@@ -47,7 +60,7 @@ export interface SlotRetry {
  * Operations of different kinds never share a batch.
  *
  * - `plain`: operations for a primary, which responds at once.
- * - `acknowledged`: writes for a primary that responds only after a replica has acknowledged them.
+ * - `acknowledged`: writes for a primary that responds only after a replica or its disk has them.
  * - `replica-read`: reads that the receiver answers from its replica.
  */
 export type BatchKind = 'plain' | 'acknowledged' | 'replica-read'
@@ -79,6 +92,8 @@ export class Batch {
   readonly #requesters: (Requester | null)[] = []
   readonly #rooms: (ResponseRoom | null)[] = []
   readonly #timings: (Timing | null)[] = []
+  /** The transactions and scripts, by their index in the batch. */
+  readonly units = new Map<number, BatchedUnit>()
   /** The operations of this batch that are being retried, by slot. */
   readonly retries = new Map<number, SlotRetry[]>()
 
@@ -106,7 +121,8 @@ export class Batch {
     this.count = 0
     this.sent = NO_BYTES
     this.#writer.reset()
-    this.retries.clear()
+    if (this.retries.size > 0) this.retries.clear()
+    if (this.units.size > 0) this.units.clear()
   }
 
   /** The size of the batch's buffer in bytes. */
@@ -134,6 +150,16 @@ export class Batch {
     this.#timings[i] = operation.timing
   }
 
+  /** Adds a transaction or script. `body` is the result of `RemoteRequest.encode`. */
+  addUnit(batched: BatchedUnit, body: Buffer): void {
+    const { request, unit } = batched
+    this.units.set(this.count, batched)
+    envelope.reset(request.kind === CallKind.FUNCTION ? UNIT_CODES.function : UNIT_CODES.transaction)
+    envelope.batch = unit.batch
+    this.add(envelope.setValue(body), unit.slot, NOBODY)
+    unit.batch = this.number
+  }
+
   /**
    * Completes the message and returns it. `sentMs` comes from `HybridClock.sentMs`. Nothing can be
    * added afterwards. The bytes are valid until `clear`.
@@ -158,6 +184,16 @@ export class Batch {
     return this.sent.readUInt16BE(this.#starts[i] as number)
   }
 
+  /** Identifies the client connection of request `i`. */
+  account(i: number): object | undefined {
+    return this.units.get(i)?.unit.account ?? this.#rooms[i]?.account
+  }
+
+  /** Whether request `i` may change an entry. */
+  writes(i: number): boolean {
+    return operationRow(this.code(i))?.writes ?? this.units.get(i)?.unit.writes === true
+  }
+
   keyStart(i: number): number {
     return this.#keyStarts[i] as number
   }
@@ -166,8 +202,16 @@ export class Batch {
     return this.#keyEnds[i] as number
   }
 
-  /** Decodes operation `i` from the sent message, and returns a deep copy for a retry. */
-  operation(i: number): Operation {
+  /** Returns request `i` for a retry. An operation is decoded from the sent message. */
+  unexecuted(i: number): Unexecuted {
+    const sentMs = this.sent.readUIntBE(COUNT_BYTES, SENT_BYTES)
+    const isInDoubt = this.isLost && this.writes(i)
+    const batched = this.units.get(i)
+    if (batched !== undefined) {
+      if (isInDoubt) batched.request.lostSince?.(sentMs)
+      batched.request.possiblyApplied ||= isInDoubt
+      return batched
+    }
     const operation = readOperation(
       new ByteReader(this.sent, (this.#starts[i] as number) + SLOT_BYTES),
       new Operation(),
@@ -175,8 +219,11 @@ export class Batch {
     operation.requester = this.#requesters[i] as Requester | null
     operation.room = this.#rooms[i] as ResponseRoom | null
     operation.timing = this.#timings[i] as Timing | null
-    if (this.isLost) operation.lostSince(this.sent.readUIntBE(COUNT_BYTES, SENT_BYTES))
-    return operation.copy()
+    if (isInDoubt) operation.lostSince(sentMs)
+    return {
+      operation: operation.copy(),
+      done: isInDoubt ? possiblyApplied(operation.code, this.done(i)) : this.done(i),
+    }
   }
 
   /** Whether the batch has an earlier operation of the same caller on the same slot. */
@@ -185,18 +232,17 @@ export class Batch {
   }
 
   /**
-   * Returns the indices of the unanswered operations that must not be resent. These are the
-   * operations that are followed in this batch by a pipelined write to the same key. That later
-   * write may have been executed already. A resent write would then undo it, and a resent read
-   * would wrongly see it.
+   * Returns the indices of the unanswered requests that must not be resent, because their caller
+   * has pipelined a later write to the same slot. That write may have been executed already. A
+   * resent write would then take effect after it, and a resent read would wrongly see it.
    */
   overwritten(): ReadonlySet<number> {
     const overwritten = new Set<number>()
-    const keys = new Set<string>()
+    const writtenSlots = new Map<object | undefined, Set<number>>()
     for (let i = this.count - 1; i >= this.answered; i--) {
-      const key = this.sent.toString('latin1', this.keyStart(i), this.keyEnd(i))
-      if (keys.has(key)) overwritten.add(i)
-      if (this.hasPredecessor(i) && operationRow(this.code(i))?.writes) keys.add(key)
+      const slots = writtenSlots.getOrInsertComputed(this.account(i), () => new Set())
+      if (slots.has(this.slot(i))) overwritten.add(i)
+      if (this.hasPredecessor(i) && this.writes(i)) slots.add(this.slot(i))
     }
     return overwritten
   }

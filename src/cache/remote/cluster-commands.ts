@@ -293,8 +293,8 @@ export class ClusterCommands implements Cluster {
     return this.#context.ownership.observe(listener, ready)
   }
 
-  publish(channel: Buffer, message: Buffer, done: Done<number>): void {
-    const { ownership, clock, forwardTimeoutMs } = this.#context
+  publish(channel: Buffer, message: Buffer, done: Done<number>, sent?: () => void): void {
+    const { calls, ownership, clock, forwardTimeoutMs } = this.#context
     let receivers = this.#deliver(channel, message)
     const names = ownership.otherMembers()
     // Copy the bytes for other members, because the caller may reuse them before a retry.
@@ -303,6 +303,7 @@ export class ClusterCommands implements Cluster {
     // Keep trying for `forwardTimeoutMs`. That is long enough for a starting member to open its
     // connections, and for a failed member to be declared dead.
     const untilMs = clock.now() + forwardTimeoutMs
+    let isSent = names.every((name) => calls.isOpen(name))
     const tell = (name: string, told: (untold: string | null) => void): void => {
       // After a failed call, pause and then check again, instead of failing the PUBLISH at once.
       // The receiver may be leaving the cluster, and its connection can close before gossip reports
@@ -314,6 +315,7 @@ export class ClusterCommands implements Cluster {
       const awaitLeave = (): void => later(awaitLeave)
       this.#calls.call(name, PUBLISH, request, Math.max(1, untilMs - clock.now()), (failure, count) => {
         receivers += count ?? 0
+        isSent &&= failure === null
         if (failure === null) told(null)
         // Resend only if the first attempt was certainly not sent, so that no subscriber gets the
         // message twice.
@@ -327,6 +329,7 @@ export class ClusterCommands implements Cluster {
       if (left === 0) done(null, receivers)
       else done(partlyPublished(receivers, left), null)
     })
+    if (isSent) sent?.()
   }
 
   ask<Q, R>(members: readonly string[], call: Call<Q, R>, question: Q, done: Done<readonly R[]>): void {

@@ -16,7 +16,17 @@ import { encodeStamp } from '../../model/stamp-codec.ts'
 import { decodeTags, encodeTags } from '../../model/tags.ts'
 import type { Timing } from '../../model/timing.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
-import { AckMode, Condition, ExpiryMode, MAX_EXPIRY_MS, Op, Operation, type Outcome, Result } from '../operation.ts'
+import {
+  AckMode,
+  Condition,
+  ExpiryMode,
+  errorOfForwarded,
+  MAX_EXPIRY_MS,
+  Op,
+  Operation,
+  type Outcome,
+  Result,
+} from '../operation.ts'
 import { NoRoomError, SMALL_RESULT_BYTES } from '../response-room.ts'
 
 const HAS_EXPIRY = 1
@@ -89,6 +99,11 @@ export function decodeRequest(kind: CallKind, body: Buffer): DecodedRequest {
   for (let left = kind === CallKind.TRANSACTION ? reader.u32() : 1; left > 0; left--)
     operations.push(readOperation(reader, new Operation()))
   return { kind, slot, timeoutMs, operations, sentMs: reader.u48(), heardBytes: reader.u48() }
+}
+
+/** Validates the operations of a forwarded request. See `errorOfForwarded`. */
+export function errorOfRequest({ operations, slot }: DecodedRequest): CacheError | null {
+  return operations.reduce<CacheError | null>((error, operation) => error ?? errorOfForwarded(operation, slot), null)
 }
 
 /**
@@ -363,6 +378,10 @@ export const ResponseStatus = codes('ResponseStatus', {
    * bytes of large results sent to it so far (see `ResponseWindow`).
    */
   WindowFull: 6,
+  /** In a batch: the response to a transaction or script follows, after its length as a u32. */
+  Unit: 7,
+  /** Ends the response to a batch that took too long: the remaining requests were not executed. */
+  Postponed: 8,
 })
 
 /**

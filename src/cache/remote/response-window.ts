@@ -24,6 +24,8 @@ export class ResponseWindow {
    * carries this count as an acknowledgement.
    */
   heardBytes = 0
+  /** The total bytes of all results for the other member, including the small ones. */
+  resultBytes = 0
   /**
    * The total bytes of the large results that this member, as a primary, has produced for the other
    * member, and how many of these bytes it has sent.
@@ -50,6 +52,7 @@ export class ResponseWindow {
 
   /** Records that the unsent results of a request have grown from `before` bytes to `bytes`. */
   produced(before: number, bytes: number): void {
+    this.resultBytes += bytes - before
     this.#producedBytes += counted(bytes) - counted(before)
   }
 

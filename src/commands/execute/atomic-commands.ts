@@ -124,7 +124,7 @@ export class AtomicCommands {
   runAlone(call: AtomicCall, done: AtomicDone): void {
     const { session, protocol } = call
     const { cache, clock, barrier, unreportedError } = session
-    const { room } = session.control
+    const { room } = session
     const one = call.commands.at(0) as UnitCommand
     const { action, writes } = one.command
     if (unreportedError !== null && action.kind === 'atomic' && action.group !== undefined) {
@@ -134,6 +134,7 @@ export class AtomicCommands {
       return
     }
     if (action.kind !== 'atomic' || action.steps === undefined || cache.cluster.alone || slotOfCommand(one) !== null) {
+      session.order.expect(1)
       this.run(call, done)
       return
     }
@@ -179,7 +180,7 @@ export class AtomicCommands {
   run(call: AtomicCall, done: AtomicDone): void {
     const { session, commands, watches } = call
     const { cache } = session
-    const { room } = session.control
+    const { room } = session
     const keys = call.route === undefined ? keysToLock(commands) : [call.route]
     for (const { key } of watches) keys.push(key)
     if (commands.some(({ command }) => command.writes)) {
@@ -189,42 +190,48 @@ export class AtomicCommands {
     const spansSlots = commands.some(({ script }) => script) && new Set(keys.map((key) => slotOf(key))).size > 1
     let result: Result = FAILED
     const effects: ScriptUnit['effects'] = []
-    cache.atomically({
-      keys: [],
-      storedKeys: keys,
-      stores: commands.some(
-        ({ command, script }) => command.row.flags.includes('denyoom') || script?.readOnly === false,
-      ),
-      ack: commands.some(mayWrite) ? session.ack : AckMode.Local,
-      requester: session,
-      room,
-      timing: session.timing,
-      origin: session.tracking?.origin ?? '',
-      run: (execute) => {
-        const unit = { execute, database: session.database, spansSlots, effects }
-        effects.length = 0
-        result = this.#guarded(() => this.#execute(call, cache, unit))
-        // Charge large replies to the client's memory, because they may stay in memory until a
-        // replica has acknowledged the writes.
-        const bytes = typeof result === 'number' ? 0 : bytesOf(result)
-        if (bytes > SMALL_RESULT_BYTES) room?.collected(bytes)
+    const writes = commands.some(mayWrite)
+    const requestBytes = commands.reduce((sum, { args, script }) => sum + args.span + (script?.bytes ?? 0), 0)
+    session.order.atomically(
+      {
+        keys: [],
+        storedKeys: keys,
+        stores: commands.some(
+          ({ command, script }) => command.row.flags.includes('denyoom') || script?.readOnly === false,
+        ),
+        ack: writes ? session.ack : AckMode.Local,
+        requester: session,
+        room,
+        timing: session.timing,
+        origin: session.tracking?.origin ?? '',
+        run: (execute) => {
+          const unit = { execute, database: session.database, spansSlots, effects }
+          effects.length = 0
+          result = this.#guarded(() => this.#execute(call, cache, unit))
+          // Charge large replies to the client's memory, because they may stay in memory until a
+          // replica has acknowledged the writes.
+          const bytes = typeof result === 'number' ? 0 : bytesOf(result)
+          if (bytes > SMALL_RESULT_BYTES || room?.isBehind) room?.collected(bytes)
+        },
+        encode: () => encodeCall(call),
+        onResult: (received) => {
+          result = decodeResult(received, commands.length)
+          if (typeof result !== 'number') result = result.map((one, i) => commands[i]?.script?.received(one) ?? one)
+        },
+        done: (error) => {
+          try {
+            runEffects(effects, error)
+            if (error !== null) done(error, null)
+            else if (result === FAILED) done(new CacheError('INTERNAL', 'internal error'), null)
+            else done(null, result === KEYS_CHANGED ? null : result)
+          } catch (fault) {
+            session.barrier.fail(fault)
+          }
+        },
       },
-      encode: () => encodeCall(call),
-      onResult: (received) => {
-        result = decodeResult(received, commands.length)
-        if (typeof result !== 'number') result = result.map((one, i) => commands[i]?.script?.received(one) ?? one)
-      },
-      done: (error) => {
-        try {
-          runEffects(effects, error)
-          if (error !== null) done(error, null)
-          else if (result === FAILED) done(new CacheError('INTERNAL', 'internal error'), null)
-          else done(null, result === KEYS_CHANGED ? null : result)
-        } catch (fault) {
-          session.barrier.fail(fault)
-        }
-      },
-    })
+      requestBytes,
+      writes,
+    )
   }
 
   /**

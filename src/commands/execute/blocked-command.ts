@@ -80,7 +80,7 @@ export class BlockedCommand {
         // the other clients that are blocked on the same keys would wait forever for their turn.
         const barrier = new FaultBarrier(reject)
         const tryNext = (found: Attempt): void => {
-          session.control.room?.release()
+          session.room?.release()
           const part = parts.shift()
           if (part === undefined || session.gone) {
             resolve(part === undefined ? found : 'unfit')

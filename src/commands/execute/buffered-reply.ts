@@ -36,8 +36,10 @@ export class BufferedReply implements ReplySink {
 
   take(buffer: Buffer, end: number): boolean {
     this.#bytes += end
-    this.#chunks.push({ buffer, end })
-    return false
+    // A small copy comes from the pool of Node.js, and is cheaper than a new buffer for the writer.
+    const isCopied = end <= SLAB_BYTES
+    this.#chunks.push({ buffer: isCopied ? Buffer.from(buffer.subarray(0, end)) : buffer, end })
+    return isCopied
   }
 
   /** Appends the buffered reply to `target`, and empties this buffer. */

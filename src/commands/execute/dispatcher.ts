@@ -1,10 +1,9 @@
 /**
- * Dispatcher: executes the commands of one client in order.
+ * Dispatcher: begins the commands of one client in order.
  *
- * A command that consists of a single cache operation, such as GET, is passed to the `Pipeline` at
- * once, unless the connection is in a special state such as MULTI. Every other command runs alone:
- * it waits until the client's earlier commands have finished, and later commands wait for its
- * reply. A command that runs alone can therefore read and change any state of the connection.
+ * Most commands begin at once, and only their replies wait, in the `Pipeline`. The others are
+ * barriers (`overlap.ts`). A barrier waits until the client's earlier commands have been answered,
+ * and later commands wait for its reply. So only a barrier may change the state of the connection.
  *
  * `admission.ts` decides whether a client may send a command. `MultiQueue` holds the commands
  * between MULTI and EXEC.
@@ -12,63 +11,45 @@
 
 import type { User } from '../../access/index.ts'
 import type { Cache } from '../../cache/cache.ts'
-import { executeBySlot, executeMany } from '../../cache/many-operations.ts'
-import { AckMode, copyOutcome, Op, type Outcome } from '../../cache/operation.ts'
-import { SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
+import { AckMode, Op } from '../../cache/operation.ts'
 import type { Budget, Reservation } from '../../lib/budget.ts'
-import type { CacheError } from '../../model/errors.ts'
 import { isSharded } from '../../model/slot.ts'
-import { storedKey } from '../../model/stored-key.ts'
 import type { KeyWaiters } from '../../requests/key-waiters.ts'
-import { Arguments } from '../arguments.ts'
+import type { Arguments } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
 import type { CommandTrace } from '../session/command-trace.ts'
 import type { Session } from '../session/session.ts'
-import type { TrackedRead } from '../session/tracked-client.ts'
-import type { Call, DeferredReply, ManyOperations, OneOperation, PlainAccess, SavedOutcome } from '../table/command.ts'
+import type { DeferredReply, ManyOperations, OneOperation, PlainAccess, SavedOutcome } from '../table/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../table/command-table.ts'
-import { keyAfter } from '../table/key-positions.ts'
-import { errorText, outcomeBytes, replyTooLarge, writeCacheError } from '../table/outcome-reply.ts'
+import { errorText, OPERATION_OVERHEAD_BYTES, writeCacheError } from '../table/outcome-reply.ts'
 import { denialOf } from '../table/permissions.ts'
 import { checkAllowed, checkArgumentCount, checkKeyCount } from './admission.ts'
-import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.ts'
+import type { AtomicCall, AtomicDone } from './atomic-commands.ts'
 import { BlockedCommand, type WaitEnd } from './blocked-command.ts'
-import { BufferedReply } from './buffered-reply.ts'
 import type { CommandBatch } from './command-batch.ts'
-import { CommandReply } from './command-reply.ts'
 import type { CommandStats } from './command-stats.ts'
 import { runDirect, runOf } from './direct-command.ts'
-import { NO_ARGUMENTS } from './in-flight-request.ts'
-import type { KeyBatch } from './key-batch.ts'
-import { isLong, LongCommand } from './long-command.ts'
+import { type InFlightRequest, NO_ARGUMENTS } from './in-flight-request.ts'
+import { isLong } from './long-command.ts'
+import { executeInParts, executeKeys, type ManyKeysContext } from './many-keys.ts'
 import { execAbortOf, MultiQueue, NOT_QUEUED } from './multi-queue.ts'
+import { overlaps } from './overlap.ts'
 import { adaptTo, type Output, Pipeline, type PipelineContext, rememberKeys } from './pipeline.ts'
 import type { ClusterRedirects } from './redirects.ts'
 import { type Queued, TransactionExecutor } from './transaction.ts'
 
-export interface DispatcherContext extends PipelineContext {
+export interface DispatcherContext extends PipelineContext, ManyKeysContext {
   readonly table: CommandTable
-  /**
-   * The helper that executes the keys of MGET and MSET in bulk. All clients can share one instance,
-   * because it is filled and emptied synchronously.
-   */
-  readonly keyBatch: KeyBatch
   /** The memory limit for the queued commands of one transaction, in bytes. */
   readonly maxTransactionBytes: number
   /** The memory for executing the large transactions of all clients. */
   readonly executions: Budget
   /**
-   * The limit for the total bytes of keys and values of a command such as MGET. It equals the
-   * output limit of a connection.
-   */
-  readonly maxManyBytes: number
-  /**
    * The size limit for all replies of one transaction, in bytes. Beyond it, further commands
    * without operations on keys get an error reply instead of being executed.
    */
   readonly maxReplyBytes: number
-  readonly atomic: AtomicCommands
   /** The queues of blocked commands, such as BLPOP, that wait for changes of their keys. */
   readonly waiters: KeyWaiters
   /** Redirects cluster clients; `null` for standalone clients. */
@@ -97,24 +78,6 @@ export class Dispatcher {
   readonly #pipeline: Pipeline
   readonly #redirects: ClusterRedirects | null
   /**
-   * The reply of the command in progress, if that command completes asynchronously. Commands with a
-   * single operation do not use this field, because the pipeline orders their replies.
-   */
-  #deferred: DeferredReply | null = null
-  /**
-   * The size, in bytes, of the arguments that stay in memory while the current command completes
-   * asynchronously.
-   */
-  #deferredBytes = 0
-  /**
-   * The command in progress, for the slow log and the latency monitor. `null` for a command with a
-   * single operation, which the pipeline reports itself.
-   */
-  #command: ResolvedCommand | null = null
-  #commandArgs = NO_ARGUMENTS
-  /** The keys that the command in progress reads, if the client tracks them (CLIENT TRACKING). */
-  #read: TrackedRead | null = null
-  /**
    * True if commands with a single operation may skip the usual checks of login and connection
    * state. That requires that the client is logged in, is not in MULTI, is not a RESP2 subscriber,
    * has not turned replies off, and has not just sent ASKING or CLIENT CACHING.
@@ -135,8 +98,14 @@ export class Dispatcher {
   #unblockedMs = Number.NEGATIVE_INFINITY
   /** The commands that were queued since MULTI. `null` outside a transaction. */
   #queue: MultiQueue | null = null
-  /** The memory for which an EXEC is waiting, or with which it runs. */
+  /** The memory that the next EXEC has reserved, or for which it is waiting. */
   #execution: Reservation | null = null
+  /** The memory of the transactions in progress. */
+  readonly #executions = new Set<Reservation>()
+  /** The command that is being begun on the slow path, and whether its reply is asynchronous. */
+  #request: InFlightRequest | null = null
+  #isPending = false
+  #overlaps = false
   /** True if the client's next command waits for the end of CLIENT PAUSE. */
   #isPaused = false
   #lastWasCheap = false
@@ -161,7 +130,7 @@ export class Dispatcher {
 
   /** True if no command is in progress. */
   get idle(): boolean {
-    return this.#pipeline.idle && this.#deferred === null
+    return this.#pipeline.idle
   }
 
   /**
@@ -175,7 +144,7 @@ export class Dispatcher {
   /** True while a blocking command, such as BLPOP, is in progress, or a command is paused. */
   get blocked(): boolean {
     if (this.#isPaused) return true
-    return this.#deferred !== null && this.#command?.row.flags.includes('blocking') === true
+    return this.#pipeline.oldest?.command?.row.flags.includes('blocking') === true
   }
 
   /** True while a blocked command waits for a change of its keys. */
@@ -206,10 +175,11 @@ export class Dispatcher {
 
   /**
    * The memory that the client's commands hold, in bytes: the commands queued by MULTI, and the
-   * arguments of the command in progress.
+   * arguments of the oldest command in progress. The pipeline reserves memory for the later ones.
    */
   get heldBytes(): number {
-    return (this.#queue?.bytes ?? 0) + (this.#deferred === null ? 0 : this.#deferredBytes)
+    const { oldest } = this.#pipeline
+    return (this.#queue?.bytes ?? 0) + (oldest === null || oldest.isCharged ? 0 : oldest.bytes)
   }
 
   /** Drops the references to the input of the last command, so that its buffer can be freed. */
@@ -225,10 +195,11 @@ export class Dispatcher {
     this.#closed = true
     this.unblock('closed')
     this.#queue = null
+    this.#releaseExecution()
     // A running transaction keeps its memory until it notices the close. After a fault, it never
     // does.
-    if (this.#deferred === null || this.#execution === null) this.#releaseExecution()
-    else this.#session.clock.after(ABANDONED_EXECUTION_MS, () => this.#releaseExecution())
+    for (const execution of this.#executions)
+      this.#session.clock.after(ABANDONED_EXECUTION_MS, () => this.#executed(execution))
     this.#pipeline.close()
   }
 
@@ -244,14 +215,13 @@ export class Dispatcher {
       command !== undefined &&
       command.action.kind === 'one' &&
       command.accepts(args.count) &&
-      this.#deferred === null &&
       this.#session.server.pause === null &&
       !this.#trace.every &&
       (this.#limitedUser === null || denialOf(this.#limitedUser, command, args) === null) &&
       (this.#redirects === null || this.#redirects.isHere(command, args))
     ) {
       this.#lastWasCheap = command.isCheap
-      if (!this.#pipeline.begin(command, args, false)) return false
+      if (!this.#pipeline.begin(command, args)) return false
       this.#session.commands++
       this.#session.lastCommand = command.name
       return true
@@ -260,7 +230,17 @@ export class Dispatcher {
     // Keep the parser from reusing the input buffer, because the command may still read its
     // arguments after this call has returned.
     this.#output.source.own()
-    return this.idle && this.#executeChecked(command, args)
+    if (!this.#pipeline.isOpen) return false
+    this.#overlaps = command !== undefined && this.#mayOverlap(command, args)
+    return (this.#overlaps || this.idle) && this.#executeChecked(command, args)
+  }
+
+  #mayOverlap(command: ResolvedCommand, args: Arguments): boolean {
+    const queue = this.#queue
+    const { watches, database } = this.#session
+    if (queue !== null && !NOT_QUEUED.has(command.name)) return true
+    if (queue === null || command.name !== 'exec') return overlaps(command, args, this.#session)
+    return queue.overlaps && watches.length === 0 && !(isSharded(database) && queue.messages > 0)
   }
 
   /**
@@ -273,28 +253,25 @@ export class Dispatcher {
     this.#lastWasCheap = false
     this.#queue?.abort()
     this.#session.answering = command
-    this.#writerFor(this.#repliesOff()).error(error)
+    if (!this.#repliesOff()) this.#output.reply().error(error)
     this.#commandEnded()
     return true
   }
 
   /**
    * Whether the client's next commands may be executed together as a batch, which is the fast path.
-   * They may not while an earlier command is still completing asynchronously, or if the client has
-   * a setting that batches would ignore, such as CLIENT NO-TOUCH.
+   * They may not if the client has a setting that batches would ignore, such as CLIENT NO-TOUCH.
    */
   get takesBatches(): boolean {
-    const { server, database, noTouch, ack, writtenSlots, tracking } = this.#session
+    const { server, database, noTouch, writtenSlots, tracking } = this.#session
     return (
       this.#unrestricted &&
-      this.#deferred === null &&
       // Only database 0 can be batched. A batch uses the keys exactly as they are in the input, but
       // the keys of other databases are stored with a prefix.
       database === 0 &&
       server.pause === null &&
       !this.#trace.every &&
       !noTouch &&
-      ack === AckMode.Local &&
       writtenSlots === null &&
       (tracking === null || !(tracking.keepsReplies || tracking.options.noLoop))
     )
@@ -330,6 +307,7 @@ export class Dispatcher {
   #executeLocally(batch: CommandBatch): number {
     const reply = this.#output.reply()
     batch.maxStaleMs = this.#session.readStaleMs
+    batch.readsOnly = this.#session.ack !== AckMode.Local
     const executed = this.#cache.executeBatch(batch, reply, (i, outcome) => {
       const command = batch.commandOf(i)
       const { action } = command
@@ -391,6 +369,10 @@ export class Dispatcher {
     this.#execution = null
   }
 
+  #executed(execution: Reservation | null): void {
+    if (execution !== null && this.#executions.delete(execution)) this.#context.executions.release(execution)
+  }
+
   discard(): void {
     this.#queue = null
     this.#session.watches = []
@@ -404,8 +386,17 @@ export class Dispatcher {
     this.discard()
     queue.checkExec(user)
     for (const { command, args } of queue.commands) rememberKeys(this.#session, command, args)
-    const later = this.#later(this.#repliesOff(), new Arguments())
-    this.#deferredBytes = queue.bytes + (this.#execution === null ? queue.executionBytes : 0)
+    const request = this.#request as InFlightRequest
+    const later = this.#later(request)
+    const execution = this.#execution
+    this.#execution = null
+    if (execution !== null) this.#executions.add(execution)
+    request.bytes += queue.bytes + (execution === null ? queue.executionBytes : 0)
+    if (queue.messages > 0) this.#pipeline.expectMessages(request, queue.messages)
+    const finish = (): void => {
+      this.#executed(execution)
+      later.finish()
+    }
     // The session does not record which slots a transaction writes to, so the next WAIT must wait
     // for the replicas of all slots.
     if (queue.writes) {
@@ -426,23 +417,23 @@ export class Dispatcher {
         if (queue.writes || watches.length > 0) operation.maxStaleMs = 0
       },
       gone: () => {
-        if (this.#closed) this.#releaseExecution()
+        if (this.#closed) finish()
         return this.#closed
       },
       maxReplyBytes: this.#context.maxReplyBytes,
       atomic: this.#context.atomic,
       count: ({ id }) => this.#commandStats.count(id),
-      runDirect: (queued, reply, done) => this.#directInTransaction(queued, reply, done),
+      runDirect: (queued, reply, done) => this.#runInOrder(request, queued, reply, done),
       done: (wasSplit) => {
         if (wasSplit) this.#commandStats.splitTransactionsTotal++
-        later.finish()
+        finish()
       },
     }).run()
   }
 
   /**
    * Executes a command on the slow path, with all checks of login, permissions and connection
-   * state. The client must have no other command in progress.
+   * state.
    */
   #executeChecked(found: ResolvedCommand | undefined, args: Arguments): boolean {
     const session = this.#session
@@ -460,7 +451,10 @@ export class Dispatcher {
     if (server.handover.isHolding && found !== undefined && this.#needsSubscribers(found)) return false
     if (found?.name === 'exec' && !this.#reserveExecution()) return false
     session.commands++
-    const silent = this.#repliesOff()
+    const pipeline = this.#pipeline
+    const request = pipeline.open(this.#overlaps, this.#repliesOff())
+    this.#request = request
+    this.#isPending = false
     let admitted = false
     session.answering = found ?? null
     try {
@@ -475,19 +469,24 @@ export class Dispatcher {
       if (command.dangerous && session.user !== null && server.access.administrates(command.name)) {
         server.access.log.administered(session.client, session.user.name, command.name)
       }
-      if (admitted) this.#runTraced(command, args, silent)
-      else {
-        this.#queue?.add(command, args, this.#cache)
-        this.#writerFor(silent).simple('QUEUED')
+      if (admitted) this.#run(request, command, args)
+      else if (this.#queue !== null) {
+        this.#queue.add(command, args, this.#cache)
+        this.#queue.overlaps &&= overlaps(command, args, session)
+        pipeline.writerOf(request).simple('QUEUED')
       }
     } catch (error) {
+      // The command may still write its reply, so the connection cannot go on.
+      if (this.#isPending) throw error
       // As in Redis, a command that is refused while it is being queued after MULTI makes the later
       // EXEC fail. An error during execution does not abort the transaction.
       if (!admitted) this.#queue?.abort()
       const isRefusedExec = !admitted && found?.row.name === 'EXEC'
       if (isRefusedExec) this.discard()
-      writeCacheError(this.#writerFor(silent), isRefusedExec ? execAbortOf(error) : error, this.#context.logger)
+      writeCacheError(pipeline.writerOf(request), isRefusedExec ? execAbortOf(error) : error, this.#context.logger)
     }
+    this.#request = null
+    pipeline.settle(request, this.#isPending)
     this.#commandEnded()
     return true
   }
@@ -507,7 +506,7 @@ export class Dispatcher {
    * change of the client's state, such as a login, MULTI or a subscription.
    */
   refresh(): void {
-    if (this.#queue === null && this.#deferred === null) this.#releaseExecution()
+    if (this.#queue === null) this.#releaseExecution()
     const session = this.#session
     const { user } = session
     if (user !== this.#user) {
@@ -546,273 +545,151 @@ export class Dispatcher {
     return this.#session.replyMode !== 'on'
   }
 
-  #runTraced(command: ResolvedCommand, args: Arguments, silent: boolean): void {
+  #run(request: InFlightRequest, command: ResolvedCommand, args: Arguments): void {
     const session = this.#session
+    const { action } = command
     if (command.name === 'exec' && this.#queue?.aborted === false) {
       for (const queued of this.#queue.commands) this.#trace.started(session, queued.command, queued.args)
     }
     this.#trace.started(session, command, args)
-    // Start the timing and the key tracking (CLIENT TRACKING) of the command. For a command with a
-    // single operation, the pipeline does that.
-    if (command.action.kind !== 'one') {
-      this.#command = command
-      this.#commandArgs = args
-      session.timing.start()
-      this.#read = session.tracking?.begin() ?? null
-      rememberKeys(session, command, args)
-    }
-    try {
-      this.#run(command, args, silent)
-    } finally {
-      if (this.#deferred === null) this.#replied()
-    }
-  }
-
-  /**
-   * Cleans up after the reply of the current command was written: releases the memory reserved for
-   * the reply, tells CLIENT TRACKING that the read has ended, and logs the command if it was slow.
-   */
-  #replied(): void {
-    this.#output.replied(this.#output.room)
-    if (this.#read !== null) this.#session.tracking?.end(this.#read)
-    this.#read = null
-    const command = this.#command
-    if (command === null) return
-    const timing = this.#session.timing.update()
-    if (timing.durationMs >= this.#trace.thresholdMs) {
-      const args = this.#commandArgs
-      const keyAt = keyAfter(command.row, args, 0)
-      this.#trace.finished(this.#session, command, args, keyAt === 0 ? null : args.bytes(keyAt), timing)
-    }
-    this.#command = null
-    this.#commandArgs = NO_ARGUMENTS
-  }
-
-  #run(command: ResolvedCommand, args: Arguments, silent: boolean): void {
-    const { action } = command
     if (action.kind === 'one') {
-      this.#pipeline.begin(command, args, silent)
-    } else if (action.kind === 'many') {
-      this.#commandStats.count(command.id)
-      const { maxManyBytes, maxTransactionBytes } = this.#context
-      if (action.atomic) checkKeyCount(command, args, Math.min(maxManyBytes, maxTransactionBytes))
-      if (isLong(command, args)) this.#long(command, action, args, silent)
-      else if (action.plain !== undefined && this.takesBatches) this.#manyInBatches(action, action.plain, args)
-      else this.#manyAndReply(action, command.writes, args, silent, 0)
-    } else if (action.kind === 'atomic') {
-      checkArgumentCount(args)
-      this.#commandStats.count(command.id)
-      this.#executeAtomically(command, action.timeoutMs?.(args), args, silent)
+      this.#one(request, command, action, args)
+      return
+    }
+    this.#pipeline.admit(request, command, args, true)
+    if (action.kind !== 'many') checkArgumentCount(args)
+    this.#commandStats.count(command.id)
+    if (action.kind === 'many') this.#many(request, command, action, args)
+    else if (action.kind === 'atomic') this.#executeAtomically(request, command, action.timeoutMs?.(args), args)
+    else if (command.publishes) {
+      const { reply, finish } = this.#later(request)
+      session.order.expect(0)
+      this.#pipeline.expectMessages(request, 1)
+      this.#runInOrder(request, { command, args }, reply, finish)
     } else {
-      checkArgumentCount(args)
+      const later = (): DeferredReply => {
+        // Many commands come this way. One that replies twice must not reach another client.
+        if (!this.#overlaps) request.isReusable = false
+        return this.#later(request)
+      }
+      runOf(action)({ args, session, cache: session.guardedCache, reply: this.#pipeline.writerOf(request), later })
+    }
+  }
+
+  #one(request: InFlightRequest, command: ResolvedCommand, action: OneOperation, args: Arguments): void {
+    try {
+      action.prepare(args, request.operation)
+    } catch (error) {
       this.#commandStats.count(command.id)
-      runOf(action)(this.#call(args, silent))
+      throw error
     }
+    this.#isPending = true
+    this.#pipeline.execute(request, command, args)
   }
 
-  /**
-   * Executes MGET or MSET. The keys are executed in bulk by `KeyBatch`, the fast path, up to the
-   * first key that it cannot handle. Each remaining key becomes a separate `Operation`.
-   */
-  #manyInBatches(action: ManyOperations, access: PlainAccess, args: Arguments): void {
-    const { keyBatch, maxManyBytes } = this.#context
-    const writes = access === 'set'
-    const executed = keyBatch.execute(this.#cache, args, access, this.#session.protocol, this.#session.readStaleMs)
-    if (writes && executed > 0) this.#session.writes(this.#cache)
-    if (executed * (writes ? 2 : 1) === args.count - 1 && keyBatch.heldBytes <= maxManyBytes)
-      action.writeReply(this.#output.reply(), NO_OUTCOMES, args, keyBatch.values)
-    else if (executed === 0 || isSharded(this.#cache.database))
-      this.#manyAndReply(action, writes, args, false, executed)
-    else {
-      // In an unsharded database, MGET must read all its keys atomically. The fast path has read
-      // only some of the keys, so discard those values and execute the whole command again on the
-      // slow path.
-      keyBatch.takeValues()
-      this.#manyAndReply(action, writes, args, false, 0)
+  #many(request: InFlightRequest, command: ResolvedCommand, action: ManyOperations, args: Arguments): void {
+    const { maxManyBytes, maxTransactionBytes } = this.#context
+    if (action.atomic) checkKeyCount(command, args, Math.min(maxManyBytes, maxTransactionBytes))
+    if (isLong(command, args)) {
+      executeInParts(this.#session, this.#context, command, args, () => this.#later(request))
+      return
     }
-  }
-
-  #manyAndReply(action: ManyOperations, writes: boolean, args: Arguments, silent: boolean, executed: number): void {
+    const executed = action.plain === undefined ? 0 : this.#manyInBatches(request, action, action.plain, args)
+    if (executed === null) return
     let later: DeferredReply | null = null
-    let finished = false
-    this.#many(action, writes, args, executed, (write) => {
-      finished = true
-      write(later === null ? this.#writerFor(silent) : later.reply)
+    let isFinished = false
+    executeKeys(this.#session, this.#context, command, args, executed, (write) => {
+      isFinished = true
+      if (!this.#closed) write(this.#pipeline.writerOf(request))
       later?.finish()
     })
-    if (!finished) later = this.#later(silent, args)
-  }
-
-  /** Executes a command with very many keys in parts, one after the other (`long-command.ts`). */
-  #long(command: ResolvedCommand, action: ManyOperations, args: Arguments, silent: boolean): void {
-    const session = this.#session
-    const { protocol, database } = session
-    const { maxManyBytes, atomic } = this.#context
-    const long = new LongCommand(command, args, this.#cache.limits)
-    const isUnit = !isSharded(database) || (command.writes && this.#cache.cluster.alone)
-    const parts = isUnit ? [args].values() : command.writes ? long.bySlot(database) : long.inOrder()
-    const later = this.#later(silent, args)
-    const partReply = new CommandReply(protocol)
-    const replied = (reply: Buffer): void => {
-      if (long.add(reply) && long.replyBytes <= maxManyBytes) {
-        if (long.replyBytes > SMALL_RESULT_BYTES) this.#output.room.release(long.replyBytes)
-        session.clock.soon(next)
-        return
-      }
-      if (long.replyBytes > maxManyBytes) later.reply.error(replyTooLarge(maxManyBytes))
-      else long.writeReply(later.reply)
-      later.finish()
-    }
-    const next = (): void => {
-      if (this.#closed) return
-      const part = parts.next().value as Arguments | undefined
-      if (part === undefined) {
-        long.writeReply(later.reply)
-        later.finish()
-      } else if (isLong(command, part)) {
-        const commands = [{ command, args: part, database }]
-        const route = storedKey(database, part.copy(1))
-        atomic.run({ session, protocol, commands, watches: [], route }, (error, replies) => {
-          if (error !== null) partReply.writer.error(errorText(error, Op.Get))
-          replied(replies?.[0] ?? partReply.toOwnBuffer())
-        })
-      } else {
-        this.#many(action, command.writes, part, 0, (write) => {
-          write(partReply.writer)
-          replied(partReply.toOwnBuffer())
-        })
-      }
-    }
-    next()
+    if (isFinished) return
+    later = this.#later(request)
+    if (request.room.isBehind) request.bytes += args.count * OPERATION_OVERHEAD_BYTES
   }
 
   /**
-   * Executes a command that has several operations, such as MGET or DEL. If the command is atomic
-   * or its database is unsharded, the operations run as one transaction. So do the writes of a
-   * single member. Otherwise the writes to each slot are applied atomically, and reads run in
-   * parallel. `executed` is the number of leading keys to skip, because the fast path (`KeyBatch`)
-   * has already read them.
+   * Executes the keys of MGET or MSET in bulk, up to the first key that `KeyBatch` cannot handle.
+   * Returns the number of executed keys, or `null` if the reply has been written.
    */
-  #many(
+  #manyInBatches(
+    request: InFlightRequest,
     action: ManyOperations,
-    writes: boolean,
+    access: PlainAccess,
     args: Arguments,
-    executed: number,
-    done: (write: (reply: ReplyWriter) => void) => void,
-  ): void {
+  ): number | null {
     const { keyBatch, maxManyBytes } = this.#context
-    const batched = executed > 0 ? keyBatch.takeValues() : undefined
-    let held = executed > 0 ? keyBatch.heldBytes : 0
-    const operations = action.prepare(args, this.#cache.limits).slice(executed)
-    for (const operation of operations) adaptTo(this.#session, operation, writes, this.#cache)
-    const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
-    const cache = this.#cache
-    const isUnit =
-      action.atomic || !isSharded(cache.database) || (writes && operations.length > 1 && cache.cluster.alone)
-    let partly = false
-    const save = (index: number, outcome: Outcome): void => {
-      partly ||= outcome.written
-      if (this.#closed || held > maxManyBytes) return
-      try {
-        held += outcomeBytes(outcome)
-        if (held > maxManyBytes) outcomes.fill(null)
-        else outcomes[index] = copyOutcome(outcome)
-      } catch (fault) {
-        this.#session.barrier.fail(fault)
-      }
+    const { ack, order, protocol, readStaleMs } = this.#session
+    const writes = access === 'set'
+    if (!this.takesBatches || !order.isExecuted || (writes && ack !== AckMode.Local)) return 0
+    const executed = keyBatch.execute(this.#cache, args, access, protocol, request.room.isBehind ? 0 : readStaleMs)
+    if (writes && executed > 0) this.#session.writes(this.#cache)
+    if (executed * (writes ? 2 : 1) === args.count - 1 && keyBatch.heldBytes <= maxManyBytes) {
+      action.writeReply(this.#pipeline.writerOf(request), NO_OUTCOMES, args, keyBatch.values)
+      return null
     }
-    const finish = (error: CacheError | null): void => {
-      if (this.#closed) return
-      try {
-        done((reply) => {
-          if (held > maxManyBytes) reply.error(replyTooLarge(maxManyBytes))
-          else if (error === null) action.writeReply(reply, outcomes, args, batched)
-          else reply.error(errorText(error, operations[0]?.code ?? Op.Get, partly && !isUnit))
-        })
-      } catch (fault) {
-        this.#session.barrier.fail(fault)
-      }
-    }
-    if (isUnit) cache.transact(operations, save, finish)
-    else if (writes) executeBySlot(cache, this.#session.clock, operations, save, finish)
-    else executeMany(cache, this.#session.clock, operations, save, finish)
+    if (executed === 0 || isSharded(this.#cache.database)) return executed
+    // In an unsharded database, MGET must read all its keys atomically. The fast path has read only
+    // some of the keys, so discard those values and execute the whole command again.
+    keyBatch.takeValues()
+    return 0
   }
 
   /**
    * Executes an atomic command such as LMOVE. If `timeoutMs` is set, the command is a blocking one,
    * and the client waits while the reply is null.
    */
-  #executeAtomically(command: ResolvedCommand, timeoutMs: number | undefined, args: Arguments, silent: boolean): void {
-    const { reply, finish } = this.#later(silent, args)
+  #executeAtomically(
+    request: InFlightRequest,
+    command: ResolvedCommand,
+    timeoutMs: number | undefined,
+    args: Arguments,
+  ): void {
+    const later = this.#later(request)
     const session = this.#session
     const { protocol, database } = session
     const call: AtomicCall = { session, protocol, commands: [{ command, args, database }], watches: [] }
     const done: AtomicDone = (error, replies) => {
       if (this.#blocked !== null) this.#unblockedMs = session.clock.now()
       this.#blocked = null
-      if (error !== null) reply.error(errorText(error, Op.Get))
+      if (error !== null) later.reply.error(errorText(error, Op.Get))
       // `replies` is null only if a watched key has changed, and this call watches no keys.
-      else for (const one of replies ?? []) reply.encoded(one, false)
-      finish()
+      else for (const one of replies ?? []) later.reply.encoded(one, false)
+      later.finish()
     }
     if (timeoutMs === undefined) this.#context.atomic.runAlone(call, done)
     else this.#blocked = new BlockedCommand(call, timeoutMs, this.#context, done)
   }
 
-  #call(args: Arguments, silent: boolean): Call {
-    const session = this.#session
-    return {
-      args,
-      session,
-      cache: session.guardedCache,
-      reply: this.#writerFor(silent),
-      later: () => this.#later(silent, args),
-    }
-  }
-
   /**
-   * Executes a queued command that has no operations on keys, such as PUBLISH. The command writes
-   * its reply to `reply`, as one element of the reply of EXEC.
+   * Executes PUBLISH, or a queued command that has no operations on keys. A message first waits for
+   * the earlier commands.
    */
-  #directInTransaction(queued: Queued, reply: ReplyWriter, done: () => void): void {
-    const { command, args } = queued
+  #runInOrder(request: InFlightRequest, { command, args }: Queued, reply: ReplyWriter, done: () => void): void {
     const session = this.#session
-    let complete = true
-    try {
-      complete = runDirect(command, { args, session, cache: session.guardedCache, reply, isOfTransaction: true }, done)
-    } catch (error) {
-      writeCacheError(reply, error, this.#context.logger)
+    const isOfTransaction = command !== request.command
+    const run = (sent?: () => void): void => {
+      let complete = true
+      try {
+        complete = runDirect(
+          command,
+          { args, session, cache: session.guardedCache, reply, isOfTransaction, sent },
+          done,
+        )
+      } catch (error) {
+        writeCacheError(reply, error, this.#context.logger)
+      }
+      if (complete) done()
     }
-    if (complete) done()
+    if (command.publishes) this.#pipeline.inMessageOrder(request, run)
+    else run()
   }
 
-  /**
-   * Switches the current command to an asynchronous reply. The client's next command is not
-   * executed until `finish` is called on the returned object. The parser gets a new `Arguments`
-   * object, so that the arguments of the current command stay valid.
-   */
-  #later(silent: boolean, args: Arguments): DeferredReply {
-    const collector = new BufferedReply(this.#session).open(this.#session.protocol)
-    const later: DeferredReply = {
-      args,
-      reply: silent ? this.#context.nowhere : collector.reply,
-      finish: () => {
-        // Ignore the call if the connection is closed, or the command has already replied.
-        if (this.#closed || this.#deferred !== later) return
-        this.#deferred = null
-        collector.moveTo(this.#output.reply())
-        this.#replied()
-        this.refresh()
-        this.#output.proceed()
-      },
-    }
-    this.#deferred = later
-    this.#deferredBytes = args.buffer.length
-    this.#output.source.args = new Arguments()
-    return later
+  /** Switches the command that is being begun to an asynchronous reply. */
+  #later(request: InFlightRequest): DeferredReply {
+    this.#isPending = true
+    return this.#pipeline.defer(request, this.#onFinish)
   }
 
-  #writerFor(silent: boolean): ReplyWriter {
-    return silent ? this.#context.nowhere : this.#output.reply()
-  }
+  readonly #onFinish = (): void => this.refresh()
 }

@@ -1,10 +1,8 @@
 /**
- * InFlightRequest: a command's operation in progress, and its place in the order of the client's
- * replies.
+ * InFlightRequest: a command in progress, and its place in the order of the client's replies.
  *
- * The objects are reused. An operation on a local key finishes synchronously, so a client needs
- * only one object for all such operations. For keys at other members, the objects come from a pool
- * that all connections share.
+ * The objects are reused. Most commands on local keys finish synchronously, so a client needs only
+ * one object for all of them. The others come from a pool that all connections share.
  */
 import { Operation, type Outcome } from '../../cache/operation.ts'
 import type { Room } from '../../connections/room-queue.ts'
@@ -15,13 +13,16 @@ import { clientKey, PREFIX_BYTES } from '../../model/stored-key.ts'
 import { Timing } from '../../model/timing.ts'
 import { MAX_LOGGED_BYTES } from '../../observability/slow-log.ts'
 import { Arguments } from '../arguments.ts'
-import type { ErrorCounter } from '../reply-writer.ts'
 import type { TrackedRead } from '../session/tracked-client.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 import { BufferedReply } from './buffered-reply.ts'
+import type { Lane, OrderedCommand } from './request-order.ts'
 
 /** Empty arguments, passed to commands whose reply does not depend on their arguments. */
 export const NO_ARGUMENTS = new Arguments()
+
+/** The room of an idle request. A real one would keep its connection in memory. */
+const NO_ROOM = null as unknown as Room
 
 /**
  * The pool keeps at most this many idle requests after a burst. Each request takes one or two KiB
@@ -29,33 +30,45 @@ export const NO_ARGUMENTS = new Arguments()
  */
 const MAX_IDLE_REQUESTS = 2048
 
-type RequestState = 'idle' | 'running' | 'late' | 'finished'
-
 /** Receives the result of the operation. */
 export interface RequestOwner {
-  readonly errors: ErrorCounter
+  countError(request: InFlightRequest, text: string, isOfScript: boolean): void
   arrived(request: InFlightRequest, result: Outcome | CacheError): void
 }
 
-export class InFlightRequest {
+export class InFlightRequest implements OrderedCommand {
   operation: Operation = new Operation()
   readonly done: Done<Outcome>
   owner: RequestOwner | null = null
-  state: RequestState = 'idle'
+  /** True once the call that has begun the command has returned without its reply. */
+  isLate = false
+  /** True once the reply is complete. */
+  isFinished = false
+  /** True once the command may leave the queue: it has finished, and its call has returned. */
+  hasEnded = false
+  /** True if the command has a start time of its own, not that of its socket read. */
+  isTimed = false
+  /** True if the command began behind another one, so that client memory is reserved for it. */
+  isCharged = false
+  /** False if the code of the command may still refer to this object after the reply. */
+  isReusable = true
   command: ResolvedCommand | null = null
   args: Arguments = NO_ARGUMENTS
   silent = false
-  slot = 0
+  readonly lanes: Lane[] = []
+  /** The memory of the arguments that the command keeps until it has finished. */
+  bytes = 0
   startedMs = 0
-  /**
-   * The reservation of client memory for this request's reply. It is `null` again once the reply
-   * has been written.
-   */
-  room: Room | null = null
+  /** The reservation of client memory for the reply. Valid until the reply has been written. */
+  room: Room = NO_ROOM
   /** Buffers the reply of this request until the client's earlier commands have been answered. */
   readonly held: BufferedReply
   isHeld = false
   next: InFlightRequest | null = null
+  /** The number of messages that the command has yet to send. `null` if it publishes none. */
+  unsentMessages: number | null = null
+  /** Publishes the command's next message, while that message waits for earlier commands. */
+  publish: (() => void) | null = null
   /** The keys that the command reads, if the client tracks them. Set until the reply is written. */
   read: TrackedRead | null = null
   readonly timing: Timing
@@ -64,7 +77,7 @@ export class InFlightRequest {
 
   constructor(clock: Clock) {
     this.timing = new Timing(clock)
-    this.held = new BufferedReply({ countError: (text, isOfScript) => this.owner?.errors.countError(text, isOfScript) })
+    this.held = new BufferedReply({ countError: (text, isOfScript) => this.owner?.countError(this, text, isOfScript) })
     this.done = (error, outcome) => this.owner?.arrived(this, error === null ? outcome : error)
   }
 
@@ -113,10 +126,10 @@ export class InFlightRequestPool {
     return request
   }
 
-  /** Puts a request back into the pool. Its operation must have finished. */
+  /** Puts a request back into the pool. Its command must have finished. */
   giveBack(request: InFlightRequest): void {
     request.owner = null
-    request.state = 'idle'
+    request.room = NO_ROOM
     request.release()
     if (this.#idle.length < MAX_IDLE_REQUESTS) this.#idle.push(request)
   }

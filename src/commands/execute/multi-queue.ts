@@ -34,6 +34,8 @@ const ARGUMENT_OVERHEAD_BYTES = 16
 export const NOT_QUEUED: ReadonlySet<string> = new Set(['multi', 'exec', 'discard', 'watch', 'quit', 'reset'])
 
 export class MultiQueue {
+  /** False if a queued command makes EXEC a barrier (`overlap.ts`). */
+  overlaps = true
   #commands: ResolvedCommand[] = []
   #chunks: Buffer[] = []
   #lastChunk = new ByteWriter()
@@ -80,6 +82,11 @@ export class MultiQueue {
 
   get writes(): boolean {
     return this.#commands.some(({ writes }) => writes)
+  }
+
+  /** The number of queued commands that publish a message. */
+  get messages(): number {
+    return this.#commands.reduce((sum, { publishes }) => sum + Number(publishes), 0)
   }
 
   /** True if a command was refused after MULTI, so that EXEC must fail. */

@@ -1,15 +1,17 @@
 /**
- * Pipeline: executes the commands of one client that consist of one operation, and keeps the order
- * of their replies.
+ * Pipeline: the commands of one client that are in progress, in the order of their replies.
  *
- * If the key is local to this member, the reply is written to the client's buffer synchronously,
- * without an allocation. A request that goes to another member is appended to a list of pending
- * requests, and later replies wait behind it. Two operations on the same slot overlap only if the
- * cache guarantees their order. While the memory budget of all clients is exhausted, the client
- * runs only one operation at a time.
+ * A command that finishes at once, with no other one before it, writes its reply to the client's
+ * buffer without an allocation. Any other command is appended to the queue, which holds its reply
+ * until all earlier replies have been written. `request-order.ts` keeps the order of the effects on
+ * keys, and this queue that of published messages.
+ *
+ * The queue is limited in length and in bytes, and counts against the memory of all clients. While
+ * that memory is exhausted, the client runs only one command at a time.
  */
 import type { Cache } from '../../cache/cache.ts'
 import { AckMode, Flag, IS_OPERATION, Op, type Operation, type Outcome, operationRow } from '../../cache/operation.ts'
+import { MAX_BATCHED_BYTES } from '../../cache/options.ts'
 import type { ClientAccount } from '../../connections/client-memory.ts'
 import type { Room } from '../../connections/room-queue.ts'
 import type { Logger } from '../../lib/logger.ts'
@@ -17,20 +19,26 @@ import { CacheError } from '../../model/errors.ts'
 import { NO_VALUE } from '../../model/request-batch.ts'
 import { clientKey } from '../../model/stored-key.ts'
 import { Arguments } from '../arguments.ts'
-import type { ErrorCounter, ReplyWriter } from '../reply-writer.ts'
+import type { ReplyWriter } from '../reply-writer.ts'
 import type { CommandTrace } from '../session/command-trace.ts'
 import type { Session } from '../session/session.ts'
-import type { OneOperation } from '../table/command.ts'
+import type { DeferredReply, OneOperation } from '../table/command.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 import { keyAfter } from '../table/key-positions.ts'
 import { errorText, writeCacheError } from '../table/outcome-reply.ts'
 import type { CommandBatch } from './command-batch.ts'
 import type { CommandStats } from './command-stats.ts'
 import { type InFlightRequest, type InFlightRequestPool, NO_ARGUMENTS, type RequestOwner } from './in-flight-request.ts'
+import type { RequestOrder } from './request-order.ts'
 
-/** Limit for the operations that one client has in progress at the same time. */
-const MAX_IN_FLIGHT_OPERATIONS = 128
-const SLOT_MASK = 0xff
+/**
+ * No further command begins while the queue has this length, or while its commands and replies take
+ * this much memory. Lower: a long pipeline needs more round trips.
+ */
+export const MAX_QUEUED_COMMANDS = 512
+const MAX_QUEUED_BYTES = 4 * 1024 * 1024
+/** The estimated memory of a queued command without its arguments and its reply. */
+const COMMAND_BYTES = 1536
 
 /** What the pipeline and the dispatcher need from the connection. */
 export interface Output {
@@ -46,11 +54,6 @@ export interface Output {
    */
   readonly source: { args: Arguments; own(): void }
   readonly account: ClientAccount
-  /**
-   * The reservation of client memory for the reply of the command in progress. Commands that run in
-   * the pipeline each have their own reservation instead.
-   */
-  readonly room: Room
   /** Call this after a reply was written with `reply`, to release the memory reserved for it. */
   replied(room: Room): void
   /** Tells the connection to retry the command that could not be started earlier. */
@@ -79,15 +82,16 @@ export class Pipeline implements RequestOwner {
   #spare: InFlightRequest | null = null
   #head: InFlightRequest | null = null
   #tail: InFlightRequest | null = null
-  #inFlight = 0
-  /**
-   * A counting filter: the number of operations in progress, indexed by the low 8 bits of their
-   * slot number. A count of 0 proves that a slot has no operation in progress, which saves a search
-   * through the list of pending requests.
-   */
-  #slotCounts: Uint8Array | null = null
+  #length = 0
   /** A pool of idle `Room` objects. Each `Room` is a reservation of client memory for one reply. */
   readonly #rooms: Room[] = []
+  /** The reservation for the commands behind the oldest one, and its size. */
+  readonly #queueRoom: Room
+  #queuedBytes = 0
+  /** The input buffer that a queued command has been charged for. Later commands may share it. */
+  #chargedInput: Buffer | null = null
+  readonly #order: RequestOrder
+  #isPublishing = false
   #closed = false
 
   constructor(session: Session, output: Output, context: PipelineContext) {
@@ -96,10 +100,11 @@ export class Pipeline implements RequestOwner {
     this.#context = context
     this.#commandStats = context.commandStats
     this.#trace = session.server.trace
-  }
-
-  get errors(): ErrorCounter {
-    return this.#session
+    this.#queueRoom = output.account.newRoom()
+    this.#order = session.order
+    this.#order.onComplete = () => {
+      if (this.#tail?.isLate === true) output.proceed()
+    }
   }
 
   /** The cache of the database that the client has selected. */
@@ -107,9 +112,27 @@ export class Pipeline implements RequestOwner {
     return this.#session.cache
   }
 
-  /** True if no operation is in progress. */
+  /** True if no command is in progress. */
   get idle(): boolean {
     return this.#head === null
+  }
+
+  /** The command whose reply is written next. */
+  get oldest(): InFlightRequest | null {
+    return this.#head
+  }
+
+  /** Whether a command that overlaps with earlier ones may begin now. */
+  get isOpen(): boolean {
+    if (this.#head === null) return true
+    const { account } = this.#output
+    return (
+      (this.#order.isComplete || (this.#tail as InFlightRequest).isFinished) &&
+      this.#length < MAX_QUEUED_COMMANDS &&
+      account.reservedBytes < MAX_QUEUED_BYTES &&
+      account.hasRoom &&
+      !this.#head.room.isWaiting
+    )
   }
 
   /**
@@ -125,37 +148,137 @@ export class Pipeline implements RequestOwner {
     this.#spare?.release()
   }
 
-  /** Closes the pipeline. The replies of operations that finish later are discarded. */
+  /** Closes the pipeline. The replies of commands that finish later are discarded. */
   close(): void {
     this.#closed = true
+    this.#order.close()
+  }
+
+  /**
+   * Begins a command. The pipeline must be idle, or open if the command `overlaps`. The caller then
+   * writes the reply to `writerOf`, or calls `execute` or `defer`. Finally it calls `settle`.
+   */
+  open(overlaps: boolean, silent: boolean): InFlightRequest {
+    const request = this.#nextRequest()
+    const room = this.#rooms.pop() ?? this.#output.account.newRoom()
+    room.isBehind = this.#head !== null
+    request.room = this.#session.room = room
+    this.#session.timing = request.timing
+    request.command = null
+    request.silent = silent
+    request.isLate = false
+    request.isFinished = request.hasEnded = false
+    request.bytes = 0
+    this.#order.begin(request, overlaps)
+    if (this.#head !== null) this.#append(request)
+    return request
+  }
+
+  /** Starts the timing of an admitted command, and the tracking of its keys (CLIENT TRACKING). */
+  admit(request: InFlightRequest, command: ResolvedCommand, args: Arguments, isTimed: boolean): void {
+    request.command = command
+    request.args = args
+    request.isTimed = isTimed
+    request.startedMs = this.#commandStats.startedMs
+    request.timing.start(isTimed ? undefined : request.startedMs)
+    const { tracking } = this.#session
+    if (tracking === null) return
+    request.read = tracking.begin()
+    rememberKeys(this.#session, command, args)
+  }
+
+  /** Ends the call that has begun a command. If its reply is still to come, it is queued. */
+  settle(request: InFlightRequest, isPending: boolean): void {
+    if (request.room.isBehind) {
+      this.#queuedBytes += COMMAND_BYTES + request.bytes
+      this.#queueRoom.collected(this.#queuedBytes)
+    }
+    request.isCharged = request.room.isBehind
+    if (!isPending || request.isFinished) this.#end(request)
+    else {
+      request.isLate = true
+      if (this.#head === null) this.#append(request)
+    }
+  }
+
+  /** Returns the writer for a reply that is written completely before anything else happens. */
+  writerOf(request: InFlightRequest): ReplyWriter {
+    if (request.room.isBehind || request.isHeld || request.silent || this.#closed) return this.#heldWriter(request)
+    return this.#output.reply()
+  }
+
+  /**
+   * Makes the reply of a command asynchronous. The parser gets a new `Arguments` object, so that
+   * those of the command stay valid. `finished` is called after the reply.
+   */
+  defer(request: InFlightRequest, finished: () => void): DeferredReply {
+    const { args } = request
+    const pipeline = this
+    let isFinished = false
+    this.#keepArguments(request)
+    return {
+      args,
+      get reply() {
+        return isFinished ? pipeline.#context.nowhere : pipeline.#heldWriter(request)
+      },
+      finish: () => {
+        if (isFinished) return
+        isFinished = true
+        finished()
+        this.#finish(request)
+      },
+    }
+  }
+
+  /** Announces that the command publishes `count` messages, each with `inMessageOrder`. */
+  expectMessages(request: InFlightRequest, count: number): void {
+    request.unsentMessages = count
+    this.#order.publishers++
+  }
+
+  /**
+   * Calls `publish` when each earlier command has finished or has sent all its messages. `publish`
+   * gets a function to call when no later message can overtake its own.
+   */
+  inMessageOrder(request: InFlightRequest, publish: (sent: () => void) => void): void {
+    const unsent = request.unsentMessages as number
+    const sent = (): void => {
+      if (request.isFinished) return
+      request.unsentMessages = unsent - 1
+      this.#publish()
+    }
+    if (!request.room.isBehind) publish(sent)
+    else {
+      request.publish = () => publish(sent)
+      this.#publish()
+    }
   }
 
   /**
    * Starts a command that consists of one operation. Returns false if the command has to wait; it
    * then had no effect.
    */
-  begin(command: ResolvedCommand, args: Arguments, silent: boolean): boolean {
-    const request = this.#spare ?? this.#context.requestPool.take(this)
-    this.#spare = request
-    const { operation } = request
+  begin(command: ResolvedCommand, args: Arguments): boolean {
+    if (!this.isOpen) return false
     try {
-      ;(command.action as OneOperation).prepare(args, operation)
+      ;(command.action as OneOperation).prepare(args, this.#nextRequest().operation)
     } catch (error) {
-      if (this.#head !== null) return false
+      const request = this.open(true, false)
       this.#commandStats.count(command.id)
       this.#session.answering = command
-      writeCacheError(silent ? this.#context.nowhere : this.#output.reply(), error, this.#context.logger)
+      writeCacheError(this.writerOf(request), error, this.#context.logger)
+      this.settle(request, false)
       return true
     }
-    return this.#start(request, command, args, silent)
+    return this.#start(command, args)
   }
 
   /**
    * Starts request `i` of a batch. Returns false if the request has to wait; it then had no effect.
    */
   beginAt(batch: CommandBatch, i: number): boolean {
-    const request = this.#spare ?? this.#context.requestPool.take(this)
-    this.#spare = request
+    if (!this.isOpen) return false
+    const request = this.#nextRequest()
     const { buffer, keyStart, keyEnd, valueStart, valueEnd } = batch
     const valueAt = valueStart[i] as number
     if (valueAt === IS_OPERATION) {
@@ -165,143 +288,85 @@ export class Pipeline implements RequestOwner {
       operation.setKey(buffer, keyStart[i] as number, keyEnd[i] as number)
       if (valueAt !== NO_VALUE) operation.setValue(buffer, valueAt, valueEnd[i] as number)
     }
-    return this.#start(request, batch.commandOf(i), NO_ARGUMENTS, false)
+    return this.#start(batch.commandOf(i), NO_ARGUMENTS)
   }
 
-  /**
-   * Starts the operation of `request`, which the command has already filled in from its arguments.
-   */
-  #start(request: InFlightRequest, command: ResolvedCommand, args: Arguments, silent: boolean): boolean {
+  /** Executes the operation of `request`, which the command has filled in from its arguments. */
+  execute(request: InFlightRequest, command: ResolvedCommand, args: Arguments): void {
     const { operation } = request
-    // Apply the client's settings first, because they set the operation's acknowledgement mode,
-    // which `#mayBegin` needs.
-    adaptTo(this.#session, operation, command.writes, this.#cache)
-    if (this.#head !== null && !this.#mayBegin(request)) return false
-    const room = this.#rooms.pop() ?? this.#output.account.newRoom()
-    room.isBehind = this.#head !== null
-    request.room = operation.room = room
-    request.state = 'running'
-    request.command = command
-    request.args = args
-    request.silent = silent
-    const { tracking } = this.#session
-    if (tracking !== null) {
-      request.read = tracking.begin()
-      rememberKeys(this.#session, command, args)
-    }
     // Time operations on collections individually, because they can be slow even if they are local.
     const isTimed = this.#trace.every || operation.code === Op.ReadCollection || operation.code === Op.WriteCollection
-    const timing = isTimed ? request.timing.start() : request.timing.start(this.#commandStats.startedMs)
-    operation.timing = timing
-    this.#cache.execute(operation, request.done)
-    if (isFinished(request)) {
-      if (isTimed && timing.update().durationMs >= this.#trace.thresholdMs) {
-        this.#trace.finished(this.#session, command, args, clientKey(operation.keyBytes()), timing)
-      }
+    this.admit(request, command, args, isTimed)
+    adaptTo(this.#session, operation, command.writes, this.#cache)
+    this.#order.expect(1)
+    this.#order.execute(operation, request.done)
+    if (request.isFinished) {
       this.#commandStats.count(command.id)
-      // If the reply was buffered, append the request to the list of pending requests, so that its
-      // reply is sent after the earlier ones.
-      if (request.isHeld) {
-        this.#chain(request)
-        if (request === this.#head) this.#advance()
-      } else this.#replied(request)
-      return true
+      return
     }
-    request.state = 'late'
     request.keepKey()
-    // If other operations are in progress, `#mayBegin` has already computed the slot.
-    if (this.#head === null) request.slot = operation.slotIn(this.#cache.database)
-    request.startedMs = this.#commandStats.startedMs
-    this.#countSlot(request.slot, 1)
-    this.#inFlight++
-    this.#chain(request)
+    if (request.room.isBehind) request.bytes = operation.bytes
     if ((command.action as OneOperation).needsArguments?.(args)) {
-      // The command needs its arguments again to write its reply. So keep the parser from reusing
-      // the input buffer, and give the parser a new `Arguments` object for the next command.
       this.#output.source.own()
-      this.#output.source.args = new Arguments()
-    } else {
-      request.release()
-    }
-    return true
-  }
-
-  #mayBegin(next: InFlightRequest): boolean {
-    const { operation } = next
-    if (!this.#output.account.hasRoom || this.#head?.room?.isWaiting === true) return false
-    // An operation on two keys, such as RENAME, must wait until no other operation of this client
-    // is in progress. The pipeline orders operations by the slot of their first key only, so it
-    // could not keep the order of operations on the second key.
-    if (this.#inFlight >= MAX_IN_FLIGHT_OPERATIONS || hasTwoKeys(next) || hasTwoKeys(this.#head as InFlightRequest))
-      return false
-    const slot = operation.slotIn(this.#cache.database)
-    next.slot = slot
-    if (this.#slotCounts === null || this.#slotCounts[slot & SLOT_MASK] === 0) return true
-    const latest = this.#latestOn(slot)
-    if (latest === null) return true
-    operation.batch = latest.operation.batch
-    return this.#cache.keepsOrder(operation)
-  }
-
-  /** Returns the latest operation in progress on the slot. */
-  #latestOn(slot: number): InFlightRequest | null {
-    const tail = this.#tail
-    if (tail?.state === 'late' && tail.slot === slot) return tail
-    let latest: InFlightRequest | null = null
-    for (let request = this.#head; request !== null; request = request.next)
-      if (request.state === 'late' && request.slot === slot) latest = request
-    return latest
-  }
-
-  #countSlot(slot: number, by: 1 | -1): void {
-    this.#slotCounts ??= new Uint8Array(SLOT_MASK + 1)
-    const at = slot & SLOT_MASK
-    this.#slotCounts[at] = (this.#slotCounts[at] as number) + by
-  }
-
-  #chain(request: InFlightRequest): void {
-    this.#spare = null
-    request.next = null
-    if (this.#tail === null) this.#head = request
-    else this.#tail.next = request
-    this.#tail = request
+      this.#keepArguments(request)
+    } else request.release()
   }
 
   arrived(request: InFlightRequest, result: Outcome | CacheError): void {
     try {
-      this.#deliver(request, result)
+      if (!this.#closed) this.#writeReply(request, result)
+      this.#finish(request)
     } catch (error) {
       this.#session.barrier.fail(error)
     }
   }
 
-  #deliver(request: InFlightRequest, result: Outcome | CacheError): void {
-    const late = request.state === 'late'
-    request.state = 'finished'
-    if (this.#closed) return
-    if (late) {
-      this.#inFlight--
-      this.#countSlot(request.slot, -1)
-      const command = request.command as ResolvedCommand
-      const durationMs = this.#commandStats.countLate(command.id, request.startedMs)
-      if (durationMs >= this.#trace.thresholdMs) {
-        this.#trace.finished(this.#session, command, request.args, request.key, request.timing.update())
-      }
-    }
-    if (late ? request === this.#head : this.#head === null) {
-      this.#writeReply(request, request.silent ? this.#context.nowhere : this.#output.reply(), result)
-    } else {
-      const held = request.held.open(this.#session.protocol)
-      this.#writeReply(request, request.silent ? this.#context.nowhere : held.reply, result)
-      request.isHeld = true
-      request.room?.collected(held.bytes)
-    }
-    if (!late) return
-    if (request === this.#head) this.#advance()
-    this.#output.proceed()
+  countError({ command }: InFlightRequest, text: string, isOfScript: boolean): void {
+    // A transaction names the queued command whose reply it writes.
+    if (command !== null && command.name !== 'exec') this.#session.answering = command
+    this.#session.countError(text, isOfScript)
   }
 
-  #writeReply(request: InFlightRequest, reply: ReplyWriter, result: Outcome | CacheError): void {
+  #nextRequest(): InFlightRequest {
+    this.#spare ??= this.#context.requestPool.take(this)
+    return this.#spare
+  }
+
+  #start(command: ResolvedCommand, args: Arguments): boolean {
+    const { operation } = this.#nextRequest()
+    // A large value waits for its slot in the input, where it needs no copy.
+    const isLarge = this.#head !== null && operation.bytes > MAX_BATCHED_BYTES
+    if (isLarge && this.#order.delays(operation.slotIn(this.#cache.database))) return false
+    const request = this.open(true, false)
+    this.execute(request, command, args)
+    this.settle(request, true)
+    return true
+  }
+
+  #keepArguments(request: InFlightRequest): void {
+    const { buffer } = request.args
+    if (buffer !== this.#chargedInput) request.bytes += buffer.length
+    this.#chargedInput = buffer
+    this.#output.source.args = new Arguments()
+  }
+
+  #append(request: InFlightRequest): void {
+    this.#spare = null
+    this.#length++
+    if (this.#tail === null) this.#head = request
+    else this.#tail.next = request
+    this.#tail = request
+  }
+
+  #heldWriter(request: InFlightRequest): ReplyWriter {
+    if (request.silent || this.#closed) return this.#context.nowhere
+    if (!request.isHeld) request.held.open(this.#session.protocol)
+    request.isHeld = true
+    return request.held.reply
+  }
+
+  #writeReply(request: InFlightRequest, result: Outcome | CacheError): void {
+    const reply = this.writerOf(request)
     this.#session.answering = request.command
     if (result instanceof CacheError) {
       reply.error(errorText(result, request.operation.code))
@@ -311,39 +376,95 @@ export class Pipeline implements RequestOwner {
     action.writeReply(reply, result, request.args, action.needsTime === true ? this.#cache.nowMs : 0)
   }
 
+  #finish(request: InFlightRequest): void {
+    request.isFinished = true
+    if (!request.isLate) return
+    this.#end(request)
+    if (!this.#closed) this.#output.proceed()
+  }
+
+  /** Handles a command whose reply is complete. */
+  #end(request: InFlightRequest): void {
+    request.isFinished = request.hasEnded = true
+    if (request.command !== null && (request.isLate || request.isTimed)) this.#report(request, request.command)
+    if (request.unsentMessages !== null) this.#order.publishers--
+    request.unsentMessages = null
+    this.#order.finished(request)
+    if (this.#head === null) {
+      this.#reply(request)
+      this.#chargedInput = null
+      if (!request.isReusable) this.#spare = null
+      return
+    }
+    if (request === this.#head) this.#advance()
+    else if (request.isHeld) request.room.collected(request.held.bytes)
+    this.#publish()
+  }
+
+  /** Passes a command to the slow log if it was slow, and counts a late operation. */
+  #report(request: InFlightRequest, command: ResolvedCommand): void {
+    const { args, isLate, timing } = request
+    const isOne = command.action.kind === 'one'
+    const durationMs =
+      isOne && isLate ? this.#commandStats.countLate(command.id, request.startedMs) : timing.update().durationMs
+    if (durationMs < this.#trace.thresholdMs || this.#closed) return
+    const keyAt = isOne ? 0 : keyAfter(command.row, args, 0)
+    let key = keyAt === 0 ? null : args.bytes(keyAt)
+    if (isOne) key = isLate ? request.key : clientKey(request.operation.keyBytes())
+    this.#trace.finished(this.#session, command, args, key, timing.update())
+  }
+
+  /** Publishes the waiting messages whose turn has come. O(commands in the queue). */
+  #publish(): void {
+    if (this.#order.publishers === 0 || this.#isPublishing || this.#order.isAbandoned) return
+    this.#isPublishing = true
+    for (let request = this.#head; request !== null; ) {
+      const { publish } = request
+      if (request.isFinished || request.unsentMessages === 0) request = request.next
+      else if (publish === null) break
+      else {
+        request.publish = null
+        publish()
+        // A command that has finished may have left the queue.
+        if (request.isFinished) request = this.#head
+      }
+    }
+    this.#isPublishing = false
+  }
+
   /**
-   * Cleans up after the reply of a request was written: releases the memory reserved for the reply,
-   * and tells CLIENT TRACKING that the read has ended.
+   * Writes a held reply to the connection, releases the memory reserved for the reply, and tells
+   * CLIENT TRACKING that the read has ended.
    */
-  #replied(request: InFlightRequest): void {
-    const room = request.room as Room
-    request.room = null
-    this.#output.replied(room)
-    this.#rooms.push(room)
+  #reply(request: InFlightRequest): void {
+    if (request.isHeld) request.held.moveTo(this.#closed ? this.#context.nowhere : this.#output.reply())
+    request.isHeld = false
+    if (!this.#closed) this.#output.replied(request.room)
+    this.#rooms.push(request.room)
     if (request.read !== null) this.#session.tracking?.end(request.read)
     request.read = null
   }
 
-  /**
-   * Sends the buffered replies of finished requests in order, and stops at the first request that
-   * is still in progress.
-   */
+  /** Writes the replies of finished commands in order, up to the first one in progress. */
   #advance(): void {
     let request = this.#head
-    while (request !== null && request.state === 'finished') {
-      if (request.isHeld) {
-        request.held.moveTo(this.#output.reply())
-        request.isHeld = false
-      }
-      this.#replied(request)
+    for (; request?.hasEnded; request = this.#head) {
+      this.#reply(request)
       this.#head = request.next
+      this.#length--
       request.next = null
+      if (request.isCharged) this.#queuedBytes -= COMMAND_BYTES + request.bytes
+      if (this.#closed || !request.isReusable) continue
       if (this.#spare === null) this.#spare = request
       else this.#context.requestPool.giveBack(request)
-      request = this.#head
     }
-    if (request === null) this.#tail = null
-    else (request.room as Room).isBehind = false
+    this.#queueRoom.release()
+    this.#queueRoom.collected(this.#queuedBytes)
+    if (request !== null) request.room.isBehind = false
+    else {
+      this.#tail = null
+      this.#chargedInput = null
+    }
   }
 }
 
@@ -366,7 +487,7 @@ export function rememberKeys(
 /** Applies the settings of the client, such as CLIENT NO-TOUCH, to an operation. */
 export function adaptTo(session: Session, operation: Operation, writes: boolean, cache: Cache): void {
   operation.timing = session.timing
-  operation.setRoom(session.control.room)
+  operation.setRoom(session.room)
   if (session.noTouch && (operation.code === Op.Get || operation.code === Op.ReadString))
     operation.flags |= Flag.NoTouch
   if (session.ack !== AckMode.Local && operationRow(operation.code)?.writes === true) operation.ack = session.ack
@@ -376,16 +497,4 @@ export function adaptTo(session: Session, operation: Operation, writes: boolean,
   operation.requester = session
   session.writes(cache)
   session.writtenSlots?.add(operation.slotIn(cache.database))
-}
-
-function hasTwoKeys({ operation }: InFlightRequest): boolean {
-  return operationRow(operation.code)?.twoKeys === true
-}
-
-/**
- * Whether the request has finished. The comparison is wrapped in a function because TypeScript
- * would otherwise narrow the type of `state`, not knowing that a callback can change it.
- */
-function isFinished(request: InFlightRequest): boolean {
-  return request.state === 'finished'
 }

@@ -78,8 +78,10 @@ export class TransactionUnit {
   /** Executes the steps and sets their results. `done` gets a failure that concerns them all. */
   run(steps: readonly Step[], done: (failure: Failure) => void): void {
     const { session, severalSlots } = this.#options
-    if (session.cache.cluster.alone || this.#isOnOneSlot(steps)) this.#runTogether(steps, done)
-    else if (!severalSlots) done(fail(steps, new CacheError('CROSS_SLOT', CROSS_SLOT)))
+    if (session.cache.cluster.alone || this.#isOnOneSlot(steps)) {
+      session.order.expect(1)
+      this.#runTogether(steps, done)
+    } else if (!severalSlots) done(fail(steps, new CacheError('CROSS_SLOT', CROSS_SLOT)))
     else if (this.#watches.length > 0 || steps.some(needsLocks)) this.#runTogether(steps, done)
     else this.#runBySlot(steps, () => done(null))
   }
@@ -97,6 +99,7 @@ export class TransactionUnit {
     this.isSplit = true
     const parts = steps.flatMap((step) => (slotOfCommand(step) === null ? this.#byKey(step) : step))
     const groups = [...Map.groupBy(parts, slotOfCommand).values()]
+    this.#options.session.order.expect(groups.length)
     let open = 0
     const begin = (index: number, onFinish: () => void): boolean => {
       const group = groups[index] as Step[]
@@ -152,7 +155,7 @@ export class TransactionUnit {
   }
 
   #runOperations(steps: readonly Step[], done: (failure: Failure) => void): void {
-    const { cache, barrier } = this.#options.session
+    const { order, barrier } = this.#options.session
     const required = this.#watches.map(requirement)
     const lists = steps.map((step) => this.#prepare(step))
     const operations = required.concat(...lists)
@@ -175,11 +178,11 @@ export class TransactionUnit {
       }
     })
     if (!this.isSplit || operations.length !== 1) {
-      cache.transact(operations, save, finish)
+      order.transact(operations, save, finish)
       return
     }
-    // A lone operation needs no transaction, and `execute` can forward it in a batch with others.
-    cache.execute(operations[0] as Operation, (error, outcome) => {
+    // A lone operation is cheaper without a transaction.
+    order.execute(operations[0] as Operation, (error, outcome) => {
       if (outcome !== null) save(0, outcome)
       finish(error)
     })

@@ -19,7 +19,7 @@ import { isSharded } from '../../model/slot.ts'
 import type { Arguments } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
-import type { Watch } from '../session/session.ts'
+import type { Session, Watch } from '../session/session.ts'
 import type { SessionCommand } from '../table/command.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 import { keyAfter } from '../table/key-positions.ts'
@@ -85,6 +85,9 @@ export class TransactionExecutor {
   readonly #queue: readonly Queued[]
   readonly #reply: ReplyWriter
   readonly #slice: TimeSlice
+  readonly #room: Session['room']
+  /** The command for which an error of the whole transaction is counted. */
+  readonly #command: Session['answering']
   /**
    * Two positions in the queue of commands: `#at` is the next command whose reply is written, and
    * `#end` is the next command to add to an atomic unit.
@@ -108,6 +111,8 @@ export class TransactionExecutor {
     this.#options = options
     this.#queue = options.queue
     this.#reply = options.reply
+    this.#room = options.session.room
+    this.#command = options.session.answering
     this.#unit = { steps: [], database: options.session.database }
     this.#slice = new TimeSlice(options.clock)
   }
@@ -241,6 +246,7 @@ export class TransactionExecutor {
       else if (failure === 'changed') this.#reply.nilArray()
       else {
         const text = errorText(failure, steps[0]?.code ?? Op.Get)
+        this.#options.session.answering = this.#command
         const isDiscarded = isExec && failure.code === 'OUT_OF_MEMORY'
         this.#reply.error(isDiscarded ? `EXECABORT Transaction discarded because of: ${text}` : text)
       }
@@ -250,7 +256,7 @@ export class TransactionExecutor {
 
   #hold(bytes: number): void {
     this.#held += bytes
-    if (this.#held > SMALL_RESULT_BYTES) this.#options.session.control.room?.collected(this.#held)
+    if (this.#held > SMALL_RESULT_BYTES || this.#room?.isBehind) this.#room?.collected(this.#held)
   }
 
   #direct(queued: Queued, next: Next): void {

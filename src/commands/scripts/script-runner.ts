@@ -13,6 +13,7 @@
  * first command of a script with keys is SCAN, the script is restarted and runs like a script
  * without keys.
  */
+import { hash } from 'node:crypto'
 import type { Cache, Execute } from '../../cache/cache.ts'
 import { AckMode, Op, type Operation, operationRow, type Requester } from '../../cache/operation.ts'
 import { SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../../cache/response-room.ts'
@@ -247,10 +248,9 @@ export class ScriptRunner implements Scripts {
 
   #compiled(body: Buffer, session: Session): Script {
     const { engine, scripts } = this.#options
-    const script = parsed(body)
-    const known = scripts.get(script.sha)
+    const known = scripts.get(hash('sha1', body))
     if (known !== undefined) return known
-    const refusal = engine.check(script, nameOf(session))
+    const refusal = engine.check(parsed(body), nameOf(session))
     if (refusal !== null) throw new ReplyError(refusal)
     return scripts.keep(body)
   }
@@ -297,7 +297,7 @@ export class ScriptRunner implements Scripts {
     }
     const start = (): void =>
       void this.#options.engine.start(input, client).then(finish, (error: unknown) => finish(this.#failure(error)))
-    const { room } = session.control
+    const { room } = session
     if (room === null) start()
     else
       room.wait(UNKNOWN_BYTES, (error) => {
@@ -315,56 +315,68 @@ export class ScriptRunner implements Scripts {
     let reply = NO_BYTES
     const effects: ScriptUnit['effects'] = []
     const { database } = session
-    const { room } = session.control
+    const { room } = session
     const spansSlots = keys.some((key) => slotIn(database, key) !== slotIn(database, keys[0] as Buffer))
     const keep = (result: Buffer): void => {
       reply = result
       // Charge a large reply to the client's memory, because the reply may stay in memory until a
       // replica has acknowledged the script's writes.
-      if (reply.length > SMALL_RESULT_BYTES) room?.collected(reply.length)
+      if (reply.length > SMALL_RESULT_BYTES || room?.isBehind) room?.collected(reply.length)
     }
-    session.cache.atomically({
-      // A script without keys is routed by an empty key. Any key would do, because all keys of an
-      // unsharded database are in one slot.
-      keys: keys.length === 0 ? [NO_BYTES] : keys,
-      stores: !script.readOnly,
-      ack: script.readOnly ? AckMode.Local : session.ack,
-      requester: session,
-      room,
-      timing: session.timing,
-      origin: session.tracking?.origin ?? '',
-      run: (execute) => {
-        if (mayPause(input, database)) return this.#runExclusively(session, input, readOnly, execute).then(keep)
-        effects.length = 0
-        return keep(script.run({ execute, database, spansSlots, time: { startedMs: null }, effects }))
+    const bytes = input.args.concat(keys).reduce((sum, { length }) => sum + length + LENGTH_BYTES, script.bytes)
+    session.order.expect(1)
+    session.order.atomically(
+      {
+        // A script without keys is routed by an empty key. Any key would do, because all keys of an
+        // unsharded database are in one slot.
+        keys: keys.length === 0 ? [NO_BYTES] : keys,
+        stores: !script.readOnly,
+        ack: script.readOnly ? AckMode.Local : session.ack,
+        requester: session,
+        room,
+        timing: session.timing,
+        origin: session.tracking?.origin ?? '',
+        run: (execute) => {
+          if (mayPause(input, database)) return this.#runExclusively(session, input, readOnly, execute).then(keep)
+          effects.length = 0
+          return keep(script.run({ execute, database, spansSlots, time: { startedMs: null }, effects }))
+        },
+        encode: script.encode,
+        onResult: (result) => {
+          reply = script.received(result)
+        },
+        done: (error) => {
+          runEffects(effects, error)
+          if (error === null && input.script.mayLeaveSlot && isSharded(database) && reply.equals(SCANS_FIRST_REPLY))
+            this.#runInSlices(session, input, readOnly, done)
+          else done(error === null ? reply : errorText(error, Op.Get))
+        },
       },
-      encode: script.encode,
-      onResult: (result) => {
-        reply = script.received(result)
-      },
-      done: (error) => {
-        runEffects(effects, error)
-        if (error === null && reply.equals(SCANS_FIRST_REPLY)) this.#runInSlices(session, input, readOnly, done)
-        else done(error === null ? reply : errorText(error, Op.Get))
-      },
-    })
+      bytes,
+      !readOnly,
+    )
   }
 
   #prepared(session: Session, input: ScriptInput, readOnly: boolean): PreparedScript {
     const times: Buffer[] = []
     let seeded: ScriptInput | null = null
+    const { tracking } = session
+    const read = tracking?.current ?? null
+    if (!overlaps(input, session)) session.order.bar()
     return {
       readOnly,
+      bytes: input.script.body.length,
       run: (unit) => {
         // A script with keys in several slots may be attempted more than once. Give each attempt
         // the same seed for `math.random`, so that all attempts call the same commands.
         if (unit.spansSlots) seeded ??= { ...input, seed: this.#options.engine.newSeed() }
-        return this.#runAtomically(session, seeded ?? input, readOnly, unit, times)
+        const run = (): Buffer => this.#runAtomically(session, seeded ?? input, readOnly, unit, times)
+        return tracking === null ? run() : tracking.during(read, run)
       },
-      encode: () => encodeRequest(input, readOnly, session.tracking?.isReading === true),
+      encode: () => encodeRequest(input, readOnly, read !== null),
       received: (result) => {
         const { keys, reply } = splitReadKeys(result)
-        session.tracking?.rememberLate(keys)
+        tracking?.during(read, () => tracking.rememberLate(keys))
         return reply
       },
     }
@@ -595,7 +607,7 @@ export class ScriptRunner implements Scripts {
             // Release the client memory that was reserved for this reply, so that the script's next
             // command can reserve memory for its own reply. Keep only a limited amount for the
             // earlier replies that the script still holds in Lua.
-            session.control.room?.release(Math.min(scriptWriter?.ownBytes ?? 0, MIN_MEMORY_BYTES))
+            session.room?.release(Math.min(scriptWriter?.ownBytes ?? 0, MIN_MEMORY_BYTES))
             replied(bytes[0] === STAR ? bytes.subarray(ARRAY_HEADER_BYTES) : bytes)
           },
         }).run()
@@ -623,6 +635,15 @@ export class ScriptRunner implements Scripts {
  */
 function mayPause({ script }: ScriptInput, database: number): boolean {
   return script.listsKeys && !isSharded(database)
+}
+
+/**
+ * Whether a script may overlap with the other commands of its client. A script publishes while it
+ * runs, so its messages could overtake writes to other slots, and earlier messages.
+ */
+function overlaps(input: ScriptInput, { database, order, subscriptions }: Session): boolean {
+  if (mayPause(input, database)) return false
+  return !input.script.mayLeaveSlot || (!isSharded(database) && order.publishers === 0 && subscriptions === 0)
 }
 
 /**

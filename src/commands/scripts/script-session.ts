@@ -12,7 +12,6 @@ const nothing = (): void => {}
  * scripts.
  */
 export const NO_CONNECTION: SessionControl = {
-  room: null,
   multi: nothing,
   exec: nothing,
   discard: nothing,

@@ -16,6 +16,7 @@ import { Timing } from '../../model/timing.ts'
 import { FaultBarrier } from '../../requests/fault-barrier.ts'
 import type { LeaseReads } from '../../requests/lease-reads.ts'
 import type { TimeBudget } from '../../scripting/index.ts'
+import { RequestOrder } from '../execute/request-order.ts'
 import type { ErrorCounter, ReplyWriter } from '../reply-writer.ts'
 import type { CommandTrace } from './command-trace.ts'
 import type { ErrorStats } from './error-stats.ts'
@@ -52,11 +53,6 @@ export type ReplyMode = 'on' | 'off' | 'skip' | 'skipping'
 
 /** Operations of the connection that commands use. */
 export interface SessionControl extends Receiver {
-  /**
-   * The reservation of client memory for the reply of the command in progress. Commands that run in
-   * the pipeline each have their own reservation instead.
-   */
-  readonly room: ResponseRoom | null
   /** Starts a transaction: the next commands are queued. */
   multi(): void
   /** Executes the queued commands and writes the reply of EXEC, now or later. */
@@ -171,6 +167,8 @@ export interface ScriptUnit {
  */
 export interface PreparedScript {
   readonly readOnly: boolean
+  /** The size of the source. */
+  readonly bytes: number
   /** Runs the script in an atomic unit, and returns its reply in RESP. */
   run(unit: ScriptUnit): Buffer
   /** Encodes the script and its arguments, without its keys, for another member. */
@@ -268,10 +266,12 @@ export class Session implements Requester, ErrorCounter {
   readonly server: RespServerState
   readonly control: SessionControl
   /**
-   * Measures the duration of the command in progress. Commands that run in the pipeline each have
-   * their own `Timing` instead.
+   * The stopwatch of the latest command, and the reservation of client memory for its reply. A
+   * command must not read these fields after its last request, because the next one has then begun.
    */
-  readonly timing: Timing
+  timing: Timing
+  room: ResponseRoom | null = null
+  #order: RequestOrder | null = null
   /** True if the client runs on the same machine as this member. */
   readonly local: boolean
   /** The user of the connection. `null` if the client has to log in first. */
@@ -402,6 +402,12 @@ export class Session implements Requester, ErrorCounter {
     this.maxStaleMs = options.cache.maxStaleMs
     this.createdAtMs = options.server.clock.now()
     this.lastActiveMs = this.createdAtMs
+  }
+
+  /** Takes the requests of commands on keys, in place of `cache`. */
+  get order(): RequestOrder {
+    this.#order ??= new RequestOrder(this)
+    return this.#order
   }
 
   /**

@@ -131,9 +131,20 @@ export class TrackedClient {
     if (!this.options.broadcast) this.#table.remember(key, this)
   }
 
-  /** Whether the reads of the current command are tracked. */
-  get isReading(): boolean {
-    return this.#current !== null
+  /** The record of the current command. `null` if its reads are not tracked. */
+  get current(): TrackedRead | null {
+    return this.#current
+  }
+
+  /** Calls `work` on behalf of the command with the record `read`, which may be an earlier one. */
+  during<T>(read: TrackedRead | null, work: () => T): T {
+    const latest = this.#current
+    this.#current = read
+    try {
+      return work()
+    } finally {
+      this.#current = latest
+    }
   }
 
   /**

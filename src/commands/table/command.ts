@@ -165,7 +165,7 @@ export interface ManyOperations {
    * `key-batch.ts`.
    */
   readonly plain?: PlainAccess
-  /** The same command with a single key. It need not wait for the client's earlier commands. */
+  /** The same command with a single key. It takes the faster path of a single operation. */
   readonly withOneKey?: OneOperation
   /**
    * Returns the command's operations, which may refer to the bytes of the arguments without copying
@@ -276,10 +276,12 @@ export interface Call {
   readonly isOfScript?: boolean
   /** True if EXEC executes the command. */
   readonly isOfTransaction?: boolean
+  /** For PUBLISH: see `Cluster.publish`. */
+  readonly sent?: (() => void) | undefined
   /**
    * Makes the command's reply asynchronous. The command must call `finish` on the returned object
-   * when it has written the reply. Until then, the arguments in that object stay valid, and the
-   * client's next command waits.
+   * when it has written the reply. Until then, the arguments in that object stay valid, and later
+   * replies wait.
    */
   later(): DeferredReply
 }

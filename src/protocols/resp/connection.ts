@@ -97,7 +97,6 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   readonly session: Session
   readonly source: Parser
   readonly account: ClientAccount
-  readonly room: Room
   readonly #flow: SocketFlow
   readonly #socket: Socket
   readonly #encrypted: boolean
@@ -128,7 +127,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #heldMessages: ((reply: ReplyWriter) => void)[] = []
   #heldMessageBytes = 0
   #inputEnded = false
-  /** The error reply that is sent last, before a connection in the state `ending` is closed. */
+  /** The error reply, if any, that is sent before a connection in the state `ending` is closed. */
   #finalError = ''
   /** When the state became `ended`, by `Clock.now`. */
   #endedMs = 0
@@ -170,7 +169,6 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const user = this.#encrypted ? context.server.access.certified(certificateName(socket)) : null
     if (user !== null) this.session.logIn(user)
     this.account = this.#flow.account
-    this.room = this.account.newRoom()
     this.#dispatcher = new Dispatcher(this.session, this, context)
     socket.setNoDelay(true)
     socket.on('drain', () => this.#onDrain())
@@ -293,6 +291,14 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#state = 'ended'
     this.#endedMs = this.#context.server.clock.now()
     this.#stopMessages()
+    this.#dropInput()
+    this.#schedule()
+  }
+
+  /** If commands are in progress, begins no further one, and closes after their replies. */
+  endAfterReplies(): void {
+    if (this.#state !== 'open' || this.#dispatcher.idle) return
+    this.#state = 'ending'
     this.#dropInput()
     this.#schedule()
   }
@@ -684,7 +690,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
       // buffer is freed even if the client keeps its side of the connection open.
       this.source.args.reset(NO_BYTES)
       this.session.answering = null
-      this.reply().error(this.#finalError)
+      if (this.#finalError !== '') this.reply().error(this.#finalError)
       this.end()
     } else if (this.#inputEnded && !this.#commandWaiting && !this.#throttled && !this.#flow.yielded) {
       this.end()

@@ -503,6 +503,8 @@ export class RespServer {
     let left = count ?? Number.POSITIVE_INFINITY
     for (const connection of this.#connections.values()) {
       connection.stopLingering(nowMs)
+      // A connection that many callers share may never be without a command in progress.
+      if (count === null && !connection.quiet) connection.endAfterReplies()
       if (left === 0 || connection.ended || !connection.quiet) continue
       if (count !== null && connection.mayHaveTaken(nowMs - AFTER_POP_MS)) continue
       connection.end()

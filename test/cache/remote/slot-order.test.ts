@@ -80,7 +80,7 @@ test('an operation with a lost response is not repeated after a later write of t
   all.clock.advance(100)
   assert.equal(
     caller.asked.map(({ state }) => state),
-    ['TRY_AGAIN', 'done', 'OUTCOME_UNKNOWN', 'TRY_AGAIN', 'done'],
+    ['TRY_AGAIN', 'TRY_AGAIN', 'OUTCOME_UNKNOWN', 'TRY_AGAIN', 'done'],
   )
   assert.is(all.member('b').written.length, 3)
 })

@@ -47,14 +47,15 @@ test('the input of other clients does not overwrite commands that start or finis
   await overwrite()
   held.release('far')
   await client.expect('$-1\r\n')
-  // The second key waits for the first.
-  client.send('*3\r\n$4\r\nMGET\r\n$3\r\nfar\r\n$3\r\nfar\r\n')
-  await until(() => held.keys().length === 1, 'MGET')
+  // The second command waits for the first.
+  client.send('GET far\r\n*3\r\n$4\r\nMGET\r\n$3\r\nfar\r\n$3\r\nfar\r\n')
+  await until(() => held.keys().length === 1, 'GET')
   await overwrite()
   held.release('far')
-  assert.equal(held.keys(), ['far'])
+  await until(() => held.keys().length === 2, 'both keys')
   held.release('far')
-  await client.expect('*2\r\n$1\r\n1\r\n$1\r\n1\r\n')
+  held.release('far')
+  await client.expect('$1\r\n1\r\n*2\r\n$1\r\n1\r\n$1\r\n1\r\n')
 })
 
 test('a late reply keeps only the parts of its command that it needs', async () => {

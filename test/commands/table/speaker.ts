@@ -33,7 +33,7 @@ export class Speaker {
   readonly clock = new FakeClock()
   readonly local: ReturnType<typeof localCache>
   readonly #session: Call['session']
-  readonly #control = { room: null, ended: false }
+  readonly #control = { ended: false }
   readonly #operation = new Operation()
   protocol: 2 | 3 = 2
   /** The view of the cluster for atomic commands. */
@@ -46,6 +46,7 @@ export class Speaker {
       clock: this.clock,
       server: { clock: this.clock },
       control: this.#control,
+      room: null,
     } as unknown as Call['session']
   }
 

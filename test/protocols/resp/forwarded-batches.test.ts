@@ -4,6 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { MAX_QUEUED_COMMANDS } from '../../../src/commands/execute/pipeline.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { encodeCommand } from '../../support/raw-resp.ts'
 import { until } from '../../support/until.ts'
@@ -35,13 +36,13 @@ test('responses of other members arrive in any order, and replies leave in reque
   await client.expect('$1\r\n2\r\n$1\r\n4\r\n')
 })
 
-test('a request waits while another one for its slot is in flight, and later requests wait with it', async () => {
+test('a request waits while another one for its slot is in flight, but those for other slots do not', async () => {
   const { held, client } = await startHeld()
   client.send(sent('SET far1 1', 'SET far1 2', 'GET far2', 'GET far1'))
-  await until(() => held.keys().length === 1, 'the first is asked for')
+  await until(() => held.keys().length === 2, 'the first and the third request')
   held.release('far1')
   await until(() => held.keys().length === 2, 'the second and the third request')
-  assert.equal(held.keys(), ['far1', 'far2'])
+  assert.equal(held.keys(), ['far2', 'far1'])
   held.release('far2')
   held.release('far1')
   await until(() => held.keys().length === 1, 'the last')
@@ -84,7 +85,7 @@ test('each request is counted once', async () => {
 
 test('requests beyond the in-flight limit wait, and none is lost', async () => {
   const { held, client } = await startHeld()
-  const keys = Array.from({ length: 300 }, (_, i) => `far${i}`)
+  const keys = Array.from({ length: MAX_QUEUED_COMMANDS + 100 }, (_, i) => `far${i}`)
   client.send(sent(...keys.map((key) => `SET ${key} ${key}`)))
   await until(() => held.keys().length > 0, 'the first are asked for')
   let most = 0
@@ -93,7 +94,7 @@ test('requests beyond the in-flight limit wait, and none is lost', async () => {
     most = Math.max(most, held.keys().length)
     held.release(held.keys()[0] as string)
   }
-  assert.ok(most <= 128, `${most} were in flight`)
+  assert.ok(most <= MAX_QUEUED_COMMANDS, `${most} were in flight`)
   await client.expect('+OK\r\n'.repeat(keys.length))
 })
 

@@ -27,6 +27,7 @@ import { Fillers } from './workloads/fillers.ts'
 import { LeasedFills } from './workloads/leased-fills.ts'
 import { NearCaches } from './workloads/near-caches.ts'
 import { Pairs } from './workloads/pairs.ts'
+import { Pipelines } from './workloads/pipelines.ts'
 import { Scripts } from './workloads/scripts.ts'
 import { Transfers } from './workloads/transfers.ts'
 import { Watchers } from './workloads/watchers.ts'
@@ -106,6 +107,7 @@ function runSeed(seed: number, { print = false, endsEarly = false }: RunOptions)
   const transfers = new Transfers(run, plan, { exemptions, trace, verdict })
   const pairs = new Pairs(run, plan, verdict)
   const scripts = new Scripts(run, plan, { exemptions, trace, verdict })
+  const pipelines = new Pipelines(run, plan, exemptions, verdict)
   const collections = new Collections(run, plan, { exemptions, trace, verdict })
   const nearCaches = new NearCaches(run, plan, { trace, verdict })
   const leasedFills = new LeasedFills(run, plan, { exemptions, trace, verdict })
@@ -143,6 +145,7 @@ function runSeed(seed: number, { print = false, endsEarly = false }: RunOptions)
       data.started(instance)
       streams.started(instance)
       if (plan.scripts) scripts.started(instance)
+      pipelines.started(instance)
     },
     closing: (instance, done) => (volumes === null ? done() : volumes.closing(instance, done)),
     ended(instance) {
@@ -167,6 +170,7 @@ function runSeed(seed: number, { print = false, endsEarly = false }: RunOptions)
   transfers.start()
   pairs.start()
   scripts.start()
+  pipelines.start()
   collections.start()
   nearCaches.start()
   leasedFills.start()
@@ -187,6 +191,7 @@ function runSeed(seed: number, { print = false, endsEarly = false }: RunOptions)
   transfers.stop()
   pairs.stop()
   scripts.stop()
+  pipelines.stop()
   collections.stop()
   nearCaches.stop()
   leasedFills.stop()
@@ -200,6 +205,7 @@ function runSeed(seed: number, { print = false, endsEarly = false }: RunOptions)
     transfers.idle &&
     pairs.idle &&
     scripts.idle &&
+    pipelines.idle &&
     collections.idle &&
     nearCaches.idle &&
     leasedFills.idle &&

@@ -91,6 +91,8 @@ export interface Plan {
   readonly pairs: boolean
   /** Clients that run scripts. */
   readonly scripts: boolean
+  /** Redis clients that pipeline commands, scripts, transactions and messages. */
+  readonly pipelines: boolean
   /** Clients that change lists and hashes. */
   readonly collections: boolean
   /** Clients that change parts of strings. */
@@ -147,6 +149,9 @@ const SIDECAR_SEED = 55
 const TRANSFER_SEEDS: readonly number[] = [1, 11, 14]
 /** Four of 64 seeds have pairs of keys: two planned and two of crashes, all without volumes. */
 const PAIR_SEEDS: readonly number[] = [1, 11, 27, 57]
+/** Five of 32 seeds have pipelining clients, and so do all seeds from a million. */
+const PIPELINE_SEEDS: readonly number[] = [12, 15, 19, 21, 30]
+const ALL_PIPELINES_FROM = 1_000_000
 /** Four of 32 seeds run scripts: two planned, crashes and mixed. */
 const SCRIPT_SEEDS: readonly number[] = [4, 9, 17, 27]
 /** Five of 32 seeds have collections: planned, crashes and three mixed. */
@@ -364,6 +369,7 @@ export function planOf(seed: number): Plan {
     // The long values of pairs would take half of a full store.
     pairs: !storage.full && PAIR_SEEDS.includes(seed % (4 * RARE)),
     scripts: SCRIPT_SEEDS.includes(seed % (2 * RARE)),
+    pipelines: seed >= ALL_PIPELINES_FROM || PIPELINE_SEEDS.includes(seed % (2 * RARE)),
     collections: COLLECTION_SEEDS.includes(seed % (2 * RARE)),
     patches: PATCH_SEEDS.includes(seed % (4 * RARE)),
     nearCaches: NEAR_CACHE_SEEDS.includes(seed % (2 * RARE)),

@@ -41,6 +41,7 @@ export const INVARIANTS = {
   'transactions are atomic': 'no request sees a part of a transaction over several slots, and no update is lost',
   'copies have whole transactions': 'no copy that may answer a request has a part of a transaction in one slot',
   'scripts are atomic': 'no script is executed twice or in part, and no request sees a part of one',
+  'pipelines keep their order': 'the commands of a connection on one slot, and its messages, take effect in order',
   'collections keep changes': 'no acknowledged change of a list, hash or string is lost or applied twice',
   'one lease at a time':
     'a key gets no second lease before the first has ended, except on the other side of a partition',

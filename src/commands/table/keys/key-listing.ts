@@ -124,7 +124,7 @@ export function listKeys(
 ): void {
   const { clock } = session
   const keys = new KeyList(options.query.values)
-  const scan = scanWithRoom(cache, options.query, session.control.room, () => keys.bytes)
+  const scan = scanWithRoom(cache, options.query, session.room, () => keys.bytes)
   const gather = gatherer(keys, session.user, options)
 
   function end(error: CacheError | null): void {

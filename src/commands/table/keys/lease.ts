@@ -35,8 +35,8 @@ function readTimes(args: Arguments, optionAt: number): Pick<LeaseRequest, 'lease
 function waitForLease(call: Call): void {
   const { args, session } = call
   const waitMs = milliseconds(args, 3, 'the wait', 1, MAX_LEASE_MS)
-  const { database, control } = session
-  const request = { ...readTimes(args, 4), waitMs, database, key: args.copy(1), requester: session, room: control.room }
+  const { database, room } = session
+  const request = { ...readTimes(args, 4), waitMs, database, key: args.copy(1), requester: session, room }
   replyWhen<LeaseResult>(call, (done) => session.server.leases.read(request, done), writeReply)
 }
 

@@ -333,7 +333,7 @@ function publish(call: Call, kind: ChannelKind): void {
     call,
     (done) =>
       session.server.handover.whenSubscribed(channel.length + message.length, () =>
-        cache.cluster.publish(channel, message, done),
+        cache.cluster.publish(channel, message, done, call.sent),
       ),
     (reply, receivers) => reply.integer(receivers),
   )

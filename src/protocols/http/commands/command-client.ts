@@ -51,7 +51,6 @@ const MAX_NAME_CHARS = 100
 export class CommandClient implements Output {
   readonly source: CommandReader
   readonly account: ClientAccount
-  readonly room: Room
   readonly #context: CommandContext
   readonly #connection: HttpConnection
   readonly #session: Session
@@ -80,7 +79,6 @@ export class CommandClient implements Output {
     this.#connection = connection
     this.source = new CommandReader(Math.max(maxKeyBytes, maxValueBytes))
     this.account = connection.account
-    this.room = this.account.newRoom()
     this.#timeSlice = new TimeSlice(context.server.clock)
     this.#session = new Session({
       id: 0,
@@ -137,7 +135,6 @@ export class CommandClient implements Output {
     const client = this
     return {
       ...NO_CONNECTION,
-      room: this.room,
       multi: () => this.#dispatcher.multi(),
       exec: () => this.#dispatcher.exec(),
       fail: (error) => this.#connection.fail(error),

@@ -116,9 +116,7 @@ class Client {
     this.server = server
     this.#writer = new ReplyWriter({ take: (bytes, end) => this.#take(bytes, end) }, 4096)
     const account = clientMemory().open({ description: 'near cache', evict: () => {}, measureOutput: () => 0 }, NO_FLOW)
-    const room = account.newRoom()
     const control = {
-      room,
       ended: false,
       fail: (error: unknown) => {
         throw error
@@ -129,7 +127,6 @@ class Client {
       reply: () => this.#reply(),
       source: this.#source,
       account,
-      room,
       replied: (one) => one.release(),
       proceed: () => this.#execute(),
     })

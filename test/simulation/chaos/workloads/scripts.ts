@@ -4,19 +4,10 @@
  * several. So each number must be in all keys of its group exactly once, or in none.
  */
 import { AckMode } from '../../../../src/cache/operation.ts'
-import { AtomicCommands } from '../../../../src/commands/execute/atomic-commands.ts'
-import { ScriptCache } from '../../../../src/commands/scripts/script-cache.ts'
-import { ScriptRunner } from '../../../../src/commands/scripts/script-runner.ts'
 import { scriptSession } from '../../../../src/commands/scripts/script-session.ts'
-import { CommandTrace } from '../../../../src/commands/session/command-trace.ts'
-import type { RespServerState, Session } from '../../../../src/commands/session/session.ts'
-import { COMMANDS } from '../../../../src/commands/table/command-list.ts'
-import { CommandTable } from '../../../../src/commands/table/command-table.ts'
-import { SILENT } from '../../../../src/lib/logger.ts'
 import { SeededRandom } from '../../../../src/lib/random.ts'
-import { ScriptEngine } from '../../../../src/scripting/index.ts'
-import { accessWith } from '../../../support/access.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
+import { commandsOf } from '../../../support/pipeline-scene.ts'
 import type { Exemptions } from '../exemptions.ts'
 import { mayRefuse, type Plan } from '../plan.ts'
 import type { Span } from '../timeline.ts'
@@ -59,10 +50,6 @@ export class Scripts {
   readonly #plan: Plan
   readonly #parts: ScriptsParts
   readonly #random: SeededRandom
-  readonly #engine: ScriptEngine
-  readonly #table = new CommandTable(COMMANDS)
-  readonly #access = accessWith()
-  readonly #members = new Map<Instance, { readonly runner: ScriptRunner; readonly session: () => Session }>()
   /** The index is the number that the run appends. */
   readonly #runs: Run[] = []
   readonly #loop: ClientLoop
@@ -73,36 +60,11 @@ export class Scripts {
     this.#parts = parts
     this.#random = new SeededRandom(plan.seed ^ 0x5c21)
     this.#loop = new ClientLoop(cluster, this.#random, () => this.#next())
-    this.#engine = new ScriptEngine({
-      clock: cluster.clock,
-      random: this.#random,
-      redisVersion: '7.0.15',
-      log: () => {},
-    })
   }
 
   /** Lets a member run scripts. */
   started(instance: Instance): void {
-    const { cache } = instance.node
-    // The part of the server state that scripts use.
-    const server = {
-      access: this.#access,
-      clock: instance.clock,
-      cluster: false,
-      trace: new CommandTrace(instance.clock),
-    } as unknown as RespServerState
-    const session = (): Session => scriptSession(server, cache, 'default')
-    const scripts = new ScriptCache(cache, instance.clock)
-    const runner = new ScriptRunner({
-      cache,
-      engine: this.#engine,
-      scripts,
-      table: this.#table,
-      atomic: new AtomicCommands(this.#table, SILENT),
-      logger: SILENT,
-      session,
-    })
-    this.#members.set(instance, { runner, session })
+    commandsOf(instance)
   }
 
   start(): void {
@@ -170,13 +132,10 @@ export class Scripts {
     const args = number === null ? [] : [Buffer.from(String(number))]
     this.#loop.ask<string>(
       (instance, respond) => {
-        const { runner, session: newSession } = this.#members.get(instance) as {
-          runner: ScriptRunner
-          session: () => Session
-        }
-        const session = newSession()
+        const { server, cache } = commandsOf(instance)
+        const session = scriptSession(server, cache, 'default')
         session.ack = AckMode.Replica
-        runner.run({ session, script: SCRIPT, isSha: false, keys, args, readOnly: false }, (reply) =>
+        server.scripts.run({ session, script: SCRIPT, isSha: false, keys, args, readOnly: false }, (reply) =>
           respond(typeof reply === 'string' ? `-${reply}` : reply.toString()),
         )
       },

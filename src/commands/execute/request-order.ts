@@ -1,0 +1,344 @@
+/**
+ * Request order: passes the requests of one client's commands to the cache, so that those on the
+ * same slot take effect in order (docs/concepts/pipelines.md).
+ *
+ * Each slot with an unfinished command has a lane. A request begins at once if its slot has no
+ * lane, or if the cache keeps it behind the lane's latest request: that request has been executed
+ * here, or is in a batch that is not sent yet. Otherwise the request waits in the lane until the
+ * earlier commands on the slot have finished. The waiting requests then leave in one batch.
+ *
+ * All requests belong to the client's latest command, because the next command begins only when
+ * this one has made as many requests as it has announced with `expect`. A command that announces
+ * nothing is a barrier: its requests wait for all earlier replies, and the next command waits for
+ * its reply.
+ */
+import type { AtomicRequest, Cache } from '../../cache/cache.ts'
+import { type Finished, strongestAck } from '../../cache/execute/executor.ts'
+import {
+  EXECUTED,
+  type OnOutcome,
+  type Operation,
+  type Outcome,
+  operationRow,
+  type PipelinedUnit,
+} from '../../cache/operation.ts'
+import { HALF_CLOSE_MS } from '../../cache/options.ts'
+import { UNKNOWN_BYTES } from '../../cache/response-room.ts'
+import type { Room } from '../../connections/room-queue.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { TimeSlice } from '../../lib/time-slice.ts'
+import type { Done } from '../../model/errors.ts'
+import { isSharded, slotIn, slotOf, UNSHARDED_SLOT } from '../../model/slot.ts'
+
+/** What the order needs to know about a command in progress. */
+export interface OrderedCommand {
+  readonly room: Room
+  /** The lanes in which the command has begun a request. */
+  readonly lanes: Lane[]
+  readonly isFinished: boolean
+  /** The callback of the command's operation, if it has only one. */
+  readonly done: Done<Outcome>
+}
+
+export interface Lane {
+  readonly slot: number
+  /** The number of unfinished commands that have begun a request on the slot. */
+  commands: number
+  /** The latest of these commands, unless it has finished. */
+  latest: OrderedCommand | null
+  /** Where their requests are. See `Operation.batch`. */
+  batch: number
+  hasWrite: boolean
+  waiting: Waiting[] | null
+}
+
+interface Waiting {
+  readonly command: OrderedCommand
+  /** Begins the request. Returns false, without an effect, if it could overtake an earlier one. */
+  readonly begin: () => boolean
+}
+
+/** Passes a transaction or script to the cache. `isBehind`: its slot has an earlier request. */
+type BeginUnit = (done: Finished, unit: PipelinedUnit | undefined, isBehind: boolean) => void
+
+export class RequestOrder {
+  /** The number of the client's unfinished commands that publish messages. */
+  publishers = 0
+  /** Called when the latest command has made its last request. */
+  onComplete: () => void = () => {}
+  readonly #session: { readonly cache: Cache; readonly clock: Clock }
+  readonly #lanes = new Map<number, Lane>()
+  /** The lanes that have waiting requests. */
+  readonly #congested = new Set<Lane>()
+  /** The requests of a barrier that wait for the earlier replies. */
+  readonly #barred: (() => void)[] = []
+  #command: OrderedCommand | null = null
+  #mayOverlap = false
+  /** The number of requests that the latest command has yet to make. `null` for a barrier. */
+  #expected: number | null = null
+  #isScheduled = false
+  #closedMs: number | null = null
+
+  constructor(session: { readonly cache: Cache; readonly clock: Clock }) {
+    this.#session = session
+  }
+
+  /** Whether the latest command has made all its requests, so that the next one may begin. */
+  get isComplete(): boolean {
+    return this.#expected === 0
+  }
+
+  /** Whether all earlier requests have been executed, so that no request can overtake one. */
+  get isExecuted(): boolean {
+    if (this.#lanes.size === 0) return true
+    const lane = isSharded(this.#session.cache.database) ? undefined : this.#lanes.get(UNSHARDED_SLOT)
+    return lane?.batch === EXECUTED && lane.waiting === null
+  }
+
+  get isClosed(): boolean {
+    return this.#closedMs !== null
+  }
+
+  /** Whether the client has left so long ago that its waiting writes could overwrite newer ones. */
+  get isAbandoned(): boolean {
+    return this.#closedMs !== null && this.#session.clock.now() - this.#closedMs >= HALF_CLOSE_MS
+  }
+
+  /** Whether a request that cannot travel in a batch would have to wait for its slot. */
+  delays(slot: number): boolean {
+    const lane = this.#lanes.get(slot)
+    return lane !== undefined && (lane.batch !== EXECUTED || lane.waiting !== null)
+  }
+
+  /** Makes `command` the latest command. Unless it `mayOverlap`, `expect` has no effect. */
+  begin(command: OrderedCommand, mayOverlap: boolean): void {
+    this.#command = command
+    this.#mayOverlap = mayOverlap
+    this.#expected = null
+  }
+
+  /** Announces the number of all requests of the latest command, before the first one. */
+  expect(requests: number): void {
+    if (this.#mayOverlap) this.#expected = requests
+    this.#mayOverlap = false
+  }
+
+  /** Makes the latest command a barrier. */
+  bar(): void {
+    this.#mayOverlap = false
+    this.#expected = null
+  }
+
+  /** Like `Cache.execute`. */
+  execute(operation: Operation, done: Done<Outcome>): void {
+    const { cache } = this.#session
+    const command = this.#command as OrderedCommand
+    if (operationRow(operation.code)?.twoKeys && this.#slotOf(operation) === null) this.bar()
+    if (this.#expected === null) {
+      if (command.room.isBehind) this.#barred.push(cache.execute.bind(cache, operation.copy(), done))
+      else cache.execute(operation, done)
+      return
+    }
+    const lane = this.#lanes.size === 0 ? undefined : this.#lanes.get(operation.slotIn(cache.database))
+    if (lane?.waiting != null || !this.#beginOperation(command, lane, operation, done)) {
+      const begin = this.#beginOperation.bind(this, command, lane, operation.copy(), done)
+      this.#wait(lane as Lane, { command, begin })
+    }
+    this.#made()
+  }
+
+  /** Like `Cache.transact`. The operations must stay valid until `done` is called. */
+  transact(operations: readonly Operation[], each: OnOutcome, done: Finished): void {
+    const { cache } = this.#session
+    const begin: BeginUnit = (finish, unit, isBehind) => {
+      for (const operation of operations) {
+        if (isBehind) operation.maxStaleMs = 0
+        if (this.isClosed) operation.room = null
+      }
+      cache.transact(operations, each, finish, unit)
+    }
+    const slot = this.#expected === null ? null : onlySlot(operations.map((operation) => this.#slotOf(operation)))
+    if (slot === null) this.#alone(begin, done)
+    else {
+      const bytes = operations.reduce((sum, operation) => sum + operation.bytes, 0)
+      this.#unit(slot, bytes, operations.some(isWrite), strongestAck(operations), begin, done)
+    }
+  }
+
+  /** Like `Cache.atomically`. `bytes` is the approximate size of the encoded request. */
+  atomically(request: AtomicRequest, bytes: number, writes: boolean): void {
+    const { cache } = this.#session
+    const begin: BeginUnit = (done, unit) =>
+      cache.atomically({ ...request, done, room: this.isClosed ? null : (request.room ?? null) }, unit)
+    const slots = request.keys.map((key) => slotIn(cache.database, key))
+    for (const key of request.storedKeys ?? []) slots.push(slotOf(key))
+    const slot = this.#expected === null ? null : onlySlot(slots)
+    if (slot === null) this.#alone(begin, request.done)
+    else this.#unit(slot, bytes, writes, request.ack, begin, request.done)
+  }
+
+  /** Lets the requests proceed that have waited for a command which has now finished. */
+  finished(command: OrderedCommand): void {
+    for (let lane = command.lanes.pop(); lane !== undefined; lane = command.lanes.pop()) {
+      if (lane.latest === command) lane.latest = null
+      if (--lane.commands === 0 && lane.waiting === null) this.#lanes.delete(lane.slot)
+    }
+    if (this.#congested.size > 0 || this.#barred.length > 0) this.#schedule()
+  }
+
+  /**
+   * Called when the client has left. Its waiting requests still begin for `HALF_CLOSE_MS`, because
+   * other parts of their commands may have been executed.
+   */
+  close(): void {
+    this.#closedMs ??= this.#session.clock.now()
+  }
+
+  #alone(begin: BeginUnit, done: Finished): void {
+    this.bar()
+    if (this.#command?.room.isBehind) this.#barred.push(() => begin(done, undefined, false))
+    else begin(done, undefined, false)
+  }
+
+  #unit(
+    slot: number,
+    bytes: number,
+    writes: boolean,
+    ack: PipelinedUnit['ack'],
+    send: BeginUnit,
+    done: Finished,
+  ): void {
+    const command = this.#command as OrderedCommand
+    const { room } = command
+    const lane = this.#lanes.get(slot)
+    const unit: PipelinedUnit = { slot, bytes, writes, ack, account: room.account, batch: 0 }
+    let isAnswered = false
+    const finish: Finished = (error) => {
+      isAnswered = true
+      done(error)
+    }
+    const begin = (): boolean => {
+      const isBehind = lane !== undefined && hasEarlier(lane, command)
+      unit.batch = isBehind ? lane.batch : 0
+      if (isBehind && !(this.#session.cache.keepsUnitOrder(unit) && this.#hasRoom(room))) return false
+      send(finish, unit, isBehind)
+      if (!isAnswered) this.#enter(command, lane ?? newLane(slot), unit.batch, writes)
+      return true
+    }
+    if (lane?.waiting != null || !begin()) this.#wait(lane as Lane, { command, begin })
+    // Outside a batch, nothing limits the time and memory that the units of one client take at
+    // their primary. So the next command waits for such a unit.
+    else if (!isAnswered && unit.batch === 0) return
+    this.#made()
+  }
+
+  #beginOperation(command: OrderedCommand, lane: Lane | undefined, operation: Operation, done: Done<Outcome>): boolean {
+    const { cache } = this.#session
+    operation.batch = 0
+    if (lane !== undefined && hasEarlier(lane, command)) {
+      operation.batch = lane.batch
+      if (lane.hasWrite) operation.maxStaleMs = 0
+      if (!cache.keepsOrder(operation)) return false
+    }
+    // A command with one operation tells whether it was answered, which saves a closure.
+    if (done === command.done) {
+      cache.execute(operation, done)
+      if (command.isFinished) return true
+    } else if (executeAtOnce(cache, operation, done)) return true
+    this.#enter(command, lane ?? newLane(operation.slotIn(cache.database)), operation.batch, isWrite(operation))
+    return true
+  }
+
+  /** Records an unanswered request. `batch` says where it is. */
+  #enter(command: OrderedCommand, lane: Lane, batch: number, writes: boolean): void {
+    if (lane.commands === 0) this.#lanes.set(lane.slot, lane)
+    // The cache cannot keep a later request behind requests that are in different places.
+    lane.batch = lane.commands === 0 || lane.batch === EXECUTED || lane.batch === batch ? batch : 0
+    lane.hasWrite ||= writes
+    if (lane.latest === command) return
+    lane.latest = command
+    lane.commands++
+    command.lanes.push(lane)
+  }
+
+  #wait(lane: Lane, waiting: Waiting): void {
+    lane.waiting ??= []
+    lane.waiting.push(waiting)
+    this.#congested.add(lane)
+  }
+
+  #made(): void {
+    if (this.#expected !== null && --this.#expected === 0) this.onComplete()
+  }
+
+  #hasRoom(room: Room): boolean {
+    return this.isClosed || room.take(UNKNOWN_BYTES)
+  }
+
+  /** Returns the slot of an operation, or `null` if it has keys in two slots. */
+  #slotOf(operation: Operation): number | null {
+    const { database } = this.#session.cache
+    const slot = operation.slotIn(database)
+    return operationRow(operation.code)?.twoKeys && operation.secondSlotIn(database) !== slot ? null : slot
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    this.#session.clock.soon(() => {
+      this.#isScheduled = false
+      if (!this.isAbandoned) this.#resume()
+    })
+  }
+
+  /** Begins the waiting requests that may begin now. */
+  #resume(): void {
+    const slice = new TimeSlice(this.#session.clock).begin()
+    for (const lane of this.#congested) {
+      const waiting = lane.waiting as Waiting[]
+      for (let next = waiting[0]; next !== undefined; next = waiting[0]) {
+        // While memory is short, only the oldest command goes on.
+        const { room } = next.command
+        if ((room.isBehind && !this.#hasRoom(room)) || !next.begin()) break
+        waiting.shift()
+        // Do not pause while a batch is filled. That is cheap, and a second one costs a round trip.
+        if ((lane.commands > 0 && lane.batch > 0) || !slice.overNow()) continue
+        this.#schedule()
+        return
+      }
+      if (waiting.length > 0) continue
+      lane.waiting = null
+      this.#congested.delete(lane)
+      if (lane.commands === 0) this.#lanes.delete(lane.slot)
+    }
+    if (this.#barred.length > 0 && !this.#command?.room.isBehind) for (const begin of this.#barred.splice(0)) begin()
+  }
+}
+
+function newLane(slot: number): Lane {
+  return { slot, commands: 0, latest: null, batch: 0, hasWrite: false, waiting: null }
+}
+
+/** Whether the lane has an unfinished request of an earlier command. */
+function hasEarlier(lane: Lane, command: OrderedCommand): boolean {
+  return lane.commands > (lane.latest === command ? 1 : 0)
+}
+
+/** Executes an operation, and returns whether `done` was called during the call. */
+function executeAtOnce(cache: Cache, operation: Operation, done: Done<Outcome>): boolean {
+  let isAnswered = false
+  cache.execute(operation, (error, outcome) => {
+    isAnswered = true
+    if (error === null) done(null, outcome)
+    else done(error, null)
+  })
+  return isAnswered
+}
+
+function onlySlot(slots: readonly (number | null)[]): number | null {
+  return slots.every((slot) => slot === slots[0]) ? (slots[0] ?? null) : null
+}
+
+function isWrite({ code }: Operation): boolean {
+  return operationRow(code)?.writes === true
+}
