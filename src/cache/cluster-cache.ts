@@ -113,8 +113,7 @@ export class ClusterCache {
       this.#router,
       this.#executor,
       peerRunner,
-      this.#atomicRequests,
-      this.#batches,
+      this.#atomicRequests, this.#largeWrites, this.#batches,
       reads,
       this.#counters,
     )

@@ -33,7 +33,7 @@ for (const [profile, at, most] of [
   ['cache', 1, 3],
   ['read-heavy', 1, 3],
   ['store', 0, 2],
-  ['store', 1, 6],
+  ['store', 1, 5],
 ] as const) {
   test(`${profile}, ${at === 0 ? 'at the primary' : 'forwarded'}: a pipeline needs at most ${most} round trips`, () => {
     const scene = new PipelineScene(profile)

@@ -11,8 +11,8 @@
  * single request. The same happens if its result is large or no longer fits into the response. Later
  * operations on its slot are returned too, to keep their order.
  *
- * Transactions and scripts (units) follow the same rules. They can take long, so the rest of a
- * batch is postponed after `MAX_BATCH_EXECUTION_MS`.
+ * The result of a transaction or script (a unit) is known only afterwards, so it may be large. Units
+ * can also take long, so the rest of a batch is postponed after `MAX_BATCH_EXECUTION_MS`.
  */
 
 import { CallKind } from '../../generated/peer.ts'
@@ -42,6 +42,7 @@ import {
 } from './operation-messages.ts'
 import { peerRequest, type Request, type Respond } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
+import { type LargeWrites } from '../execute/large-writes.ts'
 
 const KEPT_BYTES = 1024 * 1024
 
@@ -89,7 +90,8 @@ export class BatchServer {
   readonly #executor: Executor
   readonly #sender: BatchSender
   readonly #atomicRequests: AtomicRequests
-  readonly #confirmMs: number
+  readonly #largeWrites: LargeWrites
+readonly #confirmMs: number
   readonly #operation = new Operation()
   #response = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
   /**
@@ -131,7 +133,8 @@ export class BatchServer {
     executor: Executor,
     batchRunner: BatchRunner,
     atomicRequests: AtomicRequests,
-    sender: BatchSender,
+largeWrites: LargeWrites,
+sender: BatchSender,
     replicaReads: ReplicaReads,
     counters: Counters,
   ) {
@@ -139,6 +142,7 @@ export class BatchServer {
     this.#counters = counters
     this.#batchRunner = batchRunner
     this.#sender = sender
+this.#largeWrites = largeWrites
     this.#atomicRequests = atomicRequests
     // Wait for replicas as long as a single forwarded request would (see `RequestRouter.serve`).
     this.#confirmMs = (context.forwardTimeoutMs / 2) * CONFIRM_SHARE
@@ -243,7 +247,7 @@ export class BatchServer {
     } else if (admission === 'forward') {
       this.#counters.refusedTotal++
       KNOWN_TERM.write(response.u8(ResponseStatus.Refused), ownership.term(slot))
-    } else if (admission !== 'execute' || this.#isHeld(slot)) {
+    } else if (admission !== 'execute' || this.#isHeld(slot) || !this.#largeWrites.mayBegin(slot, operation.bytes)) {
       this.#heldSlots.add(slot)
       response.u8(ResponseStatus.RetrySingle)
     } else if (isUnit(operation)) {

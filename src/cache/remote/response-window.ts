@@ -8,7 +8,8 @@
  *
  * If too many bytes are unacknowledged, the primary refuses the request and reports its current
  * count. The refusal arrives after the counted results. So when the member sends the request again,
- * it has received these results and knows whether it still has response memory.
+ * it has received these results and knows whether it still has response memory. Only a result in
+ * a batch that waits for a replica can arrive later.
  */
 import { RESPONSE_WINDOW_BYTES } from '../options.ts'
 import { SMALL_RESULT_BYTES } from '../response-room.ts'

@@ -111,6 +111,8 @@ export type AtomicDone = Done<readonly Buffer[] | null>
 export class AtomicCommands {
   readonly #table: CommandTable
   readonly #logger: Logger
+/** Encodes the replies of all units, each of them synchronously. */
+readonly #reply = new CommandReply()
 
   constructor(table: CommandTable, logger: Logger) {
     this.#table = table
@@ -260,8 +262,10 @@ export class AtomicCommands {
 
   #execute({ protocol, watches, commands }: Request, cache: Cache, unit: Omit<ScriptUnit, 'time'>): Result {
     for (const watch of watches) if (!unit.execute(requirement(watch)).requirementMet) return KEYS_CHANGED
-    const reply = new CommandReply(protocol)
-    const time = { startedMs: null }
+    const reply = this.#reply.open(protocol)
+// Drop what an earlier exception may have left.
+reply.toBuffer()
+const time = { startedMs: null }
     let leftBytes = MAX_UNIT_RESULT_BYTES - commands.length * SHORT_REPLY_BYTES
     return Array.from(commands, ({ command, args, database, script }) => {
       let hasWritten = false

@@ -203,32 +203,24 @@ export class Pipeline implements RequestOwner {
 
   /** Returns the writer for a reply that is written completely before anything else happens. */
   writerOf(request: InFlightRequest): ReplyWriter {
-    if (request.room.isBehind || request.isHeld || request.silent || this.#closed) return this.#heldWriter(request)
-    return this.#output.reply()
+    return request.room.isBehind || request.silent || this.#closed ? this.#heldWriter(request) : this.#output.reply()
   }
 
   /**
    * Makes the reply of a command asynchronous. The parser gets a new `Arguments` object, so that
-   * those of the command stay valid. `finished` is called after the reply.
+   * those of the command stay valid. `finished` is called when the reply is complete.
    */
-  defer(request: InFlightRequest, finished: () => void): DeferredReply {
-    const { args } = request
-    const pipeline = this
-    let isFinished = false
-    this.#keepArguments(request)
-    return {
-      args,
-      get reply() {
-        return isFinished ? pipeline.#context.nowhere : pipeline.#heldWriter(request)
-      },
-      finish: () => {
-        if (isFinished) return
-        isFinished = true
-        finished()
-        this.#finish(request)
-      },
-    }
-  }
+defer(request: InFlightRequest, finished: () => void): DeferredReply {
+this.#keepArguments(request)
+let isFinished = false
+const finish = (): void => {
+if (isFinished) return
+isFinished = true
+finished()
+this.#finish(request)
+}
+return { args: request.args, reply: this.#heldWriter(request), finish }
+}
 
   /** Announces that the command publishes `count` messages, each with `inMessageOrder`. */
   expectMessages(request: InFlightRequest, count: number): void {
@@ -241,7 +233,9 @@ export class Pipeline implements RequestOwner {
    * gets a function to call when no later message can overtake its own.
    */
   inMessageOrder(request: InFlightRequest, publish: (sent: () => void) => void): void {
-    const unsent = request.unsentMessages as number
+    // A transaction publishes after its writes, so later commands on its slot may go on.
+this.#order.finished(request)
+const unsent = request.unsentMessages as number
     const sent = (): void => {
       if (request.isFinished) return
       request.unsentMessages = unsent - 1
@@ -443,7 +437,8 @@ export class Pipeline implements RequestOwner {
     this.#rooms.push(request.room)
     if (request.read !== null) this.#session.tracking?.end(request.read)
     request.read = null
-  }
+if (!request.isReusable) request.release()
+}
 
   /** Writes the replies of finished commands in order, up to the first one in progress. */
   #advance(): void {

@@ -177,8 +177,8 @@ export class RequestOrder {
     else this.#unit(slot, bytes, writes, request.ack, begin, request.done)
   }
 
-  /** Lets the requests proceed that have waited for a command which has now finished. */
-  finished(command: OrderedCommand): void {
+  /** Lets the requests proceed that have waited for a command whose own are now answered. */
+finished(command: OrderedCommand): void {
     for (let lane = command.lanes.pop(); lane !== undefined; lane = command.lanes.pop()) {
       if (lane.latest === command) lane.latest = null
       if (--lane.commands === 0 && lane.waiting === null) this.#lanes.delete(lane.slot)
@@ -193,6 +193,11 @@ export class RequestOrder {
   close(): void {
     this.#closedMs ??= this.#session.clock.now()
   }
+
+  /** Lets no waiting request begin any more. */
+abandon(): void {
+this.#closedMs = Number.NEGATIVE_INFINITY
+}
 
   #alone(begin: BeginUnit, done: Finished): void {
     this.bar()

@@ -123,7 +123,7 @@ export class AckWaiters {
       this.#sets.listeners.delete(confirm)
       for (const cancel of cancels) cancel()
       if (this.#latest === wait) this.#latest = null
-      for (const done of callbacks) done(confirmed)
+      for (const done of callbacks.splice(0)) done(confirmed)
     }
     const confirm = (): void => {
       // A replica can acknowledge the write first, and be found in sync afterwards.
