@@ -14,7 +14,7 @@ export const BATCH_CAPACITY = 32
  * The largest capacity that a batch may have. Such large batches are for requests that must be
  * executed together.
  */
-export const MAX_BATCH_CAPACITY = 1024
+export const MAX_BATCH_CAPACITY = 4096
 /** The value of `valueStart` that marks a request as a read, which has no value. */
 export const NO_VALUE = -1
 

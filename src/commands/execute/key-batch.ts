@@ -19,11 +19,10 @@ import type { PlainAccess } from '../table/command.ts'
 import { entryBytes } from '../table/outcome-reply.ts'
 import { BufferedReply } from './buffered-reply.ts'
 
-/**
- * The size limit for the fast path of MGET and MSET. MGET leaves the fast path once it has read
- * this many bytes, and an MSET that is larger than this does not use it at all.
- */
-const MAX_BYTES = 128 * 1024
+/** MGET leaves the fast path once it has read this many bytes. */
+const MAX_READ_BYTES = 128 * 1024
+/** An MSET that is larger than this does not use the fast path. */
+const MAX_WRITTEN_BYTES = 1024 * 1024
 const SLAB_BYTES = 16 * 1024
 
 export class KeyBatch implements BatchResponses {
@@ -52,14 +51,14 @@ export class KeyBatch implements BatchResponses {
     const step = access === 'set' ? 2 : 1
     const keys = (args.count - 1) / step
     if (!Number.isInteger(keys) || keys > MAX_BATCH_CAPACITY || !isWithinLimits(args, step, cache.limits)) return 0
-    if (access === 'set' && args.end(args.count - 1) - args.start(1) > MAX_BYTES) return 0
+    if (access === 'set' && args.end(args.count - 1) - args.start(1) > MAX_WRITTEN_BYTES) return 0
     this.values.open(protocol)
     const batch = this.#batch
     batch.buffer = args.buffer
     batch.maxStaleMs = maxStaleMs
     batch.isUnit = access === 'set'
     let executed = 0
-    while (executed < keys && this.heldBytes < MAX_BYTES) {
+    while (executed < keys && this.heldBytes < MAX_READ_BYTES) {
       batch.count = batch.isUnit ? keys : Math.min(keys - executed, BATCH_CAPACITY)
       for (let i = 0, at = 1 + executed * step; i < batch.count; i++, at += step) {
         batch.keyStart[i] = args.start(at)
