@@ -269,7 +269,7 @@ export class LuaInstance {
 
   #passReply(reply: Buffer): number {
     const at = this.#reserve(reply.length)
-    reply.copy(this.#heap, at)
+    this.#heap.set(reply, at)
     return reply.length
   }
 }
@@ -278,5 +278,6 @@ const noFile = (): number => -1
 
 function writeString(bytes: Buffer, at: number, text: Buffer): number {
   const start = bytes.writeUInt32LE(text.length, at)
-  return start + text.copy(bytes, start)
+  bytes.set(text, start)
+  return start + text.length
 }

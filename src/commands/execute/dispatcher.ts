@@ -239,7 +239,7 @@ export class Dispatcher {
     const queue = this.#queue
     const { watches, database } = this.#session
     if (queue !== null && !NOT_QUEUED.has(command.name)) return true
-    if (queue === null || command.name !== 'exec') return overlaps(command, args, this.#session)
+    if (queue === null || command.name !== 'exec') return overlaps(command.subcommandFor(args), args, this.#session)
     return queue.overlaps && watches.length === 0 && !(isSharded(database) && queue.messages > 0)
   }
 

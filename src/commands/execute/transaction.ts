@@ -276,7 +276,7 @@ export class TransactionExecutor {
   }
 }
 
-function isOnKeys({ action }: ResolvedCommand): boolean {
+export function isOnKeys({ action }: ResolvedCommand): boolean {
   return action.kind === 'one' || action.kind === 'many' || action.kind === 'atomic'
 }
 

@@ -41,7 +41,7 @@ import {
 import { CommandReply } from '../execute/command-reply.ts'
 import { runDirect } from '../execute/direct-command.ts'
 import { adaptTo, rememberKeys } from '../execute/pipeline.ts'
-import { TransactionExecutor } from '../execute/transaction.ts'
+import { isOnKeys, TransactionExecutor } from '../execute/transaction.ts'
 import { ReplyError } from '../reply-error.ts'
 import { errorOf } from '../reply-writer.ts'
 import { ReadKeys, splitReadKeys } from '../session/read-keys.ts'
@@ -508,6 +508,9 @@ export class ScriptRunner implements Scripts {
     if (!atomic.hasCalled && isSharded(context.session.database) && args.is(0, 'SCAN'))
       throw new ReplyError(SCANS_FIRST)
     atomic.hasCalled = true
+    const found = this.#options.table.find(args)?.subcommandFor(args).formFor(args.count)
+    if (found !== undefined && isOnKeys(found) && found.accepts(args.count))
+      return this.#commandOnKeys(context, found, args, protocol)
     let result: Buffer | null = null
     this.#command(context, args, this.#reply.open(protocol), (reply) => {
       result = reply
@@ -520,7 +523,7 @@ export class ScriptRunner implements Scripts {
     if (result !== null) return result
     // An atomic script cannot wait for other members. So a PUBLISH that is still in progress
     // returns 0 as its number of receivers.
-    if (this.#options.table.find(args)?.publishes) return Buffer.from(':0\r\n')
+    if (found?.publishes) return Buffer.from(':0\r\n')
     this.#reportRefusal(context, args, WAITS)
     return errorReply(WAITS)
   }
@@ -536,7 +539,25 @@ export class ScriptRunner implements Scripts {
     else atomic.repeats.effects.push({ run: report, totalBytes: bytesOf(atomic.repeats.effects) })
   }
 
-  /** Executes a command. `done` gets its reply, during this call or later. */
+  /** Executes a command on keys for an atomic script. Most calls are of this kind. */
+  #commandOnKeys(context: Context, command: ResolvedCommand, args: Arguments, protocol: Protocol): Buffer {
+    const { session, readOnly } = context
+    const atomic = context.atomic as Atomic
+    const { writer } = this.#reply.open(protocol)
+    try {
+      admitCall(session, command, args, readOnly)
+      if (!atomic.hasDatabase && !mayUseKeys(atomic, command, args)) throw new ReplyError(NOT_LOCAL)
+      executeCommand(command, args, atomic.execute, writer, session.cache)
+    } catch (error) {
+      writeCacheError(writer, error, this.#options.logger)
+    }
+    const reply = this.#reply.toBuffer()
+    const error = errorOf(reply)
+    if (error !== null) this.#reportRefusal(context, args, error)
+    return reply
+  }
+
+  /** Executes any other command. `done` gets its reply, during this call or later. */
   #command(
     { session, readOnly, atomic, writer: scriptWriter }: Context,
     args: Arguments,
@@ -555,13 +576,7 @@ export class ScriptRunner implements Scripts {
     try {
       const command = resolved(table, args)
       const { action } = command
-      session.server.trace.started(session, command, args, 'lua')
-      if (command.row.flags.includes('noscript') || CHANGES_SESSION.has(command.name))
-        throw new ReplyError('ERR This Redis command is not allowed from script')
-      refuseDenied(session, command, args)
-      if (command.reads) rememberKeys(session, command, args)
-      if (readOnly && (command.writes || command.publishes))
-        throw new ReplyError('ERR Write commands are not allowed from read-only scripts.')
+      admitCall(session, command, args, readOnly)
       if (action.kind === 'direct' || action.kind === 'container') {
         // Copy the arguments, because the command may use them after this call.
         const call = { args: args.copyAll(), session, cache: session.guardedCache, reply: writer }
@@ -579,7 +594,7 @@ export class ScriptRunner implements Scripts {
           writer.integer(0)
           finish()
         } else if (runDirect(command, { ...call, mustNotWait: atomic !== null, isOfScript: true }, finish)) finish()
-      } else if (atomic === null) {
+      } else {
         new TransactionExecutor({
           queue: [{ command, args }],
           watches: [],
@@ -611,10 +626,6 @@ export class ScriptRunner implements Scripts {
             replied(bytes[0] === STAR ? bytes.subarray(ARRAY_HEADER_BYTES) : bytes)
           },
         }).run()
-      } else {
-        if (!mayUseKeys(atomic, command, args)) throw new ReplyError(NOT_LOCAL)
-        executeCommand(command, args, atomic.execute, writer, cache)
-        finish()
       }
     } catch (error) {
       writeCacheError(writer, error, logger)
@@ -694,6 +705,17 @@ const DENIED: Readonly<Record<Denial['reason'], string>> = {
   command: "ERR The user executing the script can't run this command or subcommand",
   key: "ERR The user executing the script can't access at least one of the keys mentioned in the command arguments",
   channel: "ERR The user executing the script can't publish to the channel mentioned in the command",
+}
+
+/** Checks that a script may call a command, and reports the call. Throws `ReplyError`. */
+function admitCall(session: Session, command: ResolvedCommand, args: Arguments, readOnly: boolean): void {
+  session.server.trace.started(session, command, args, 'lua')
+  if (command.row.flags.includes('noscript') || CHANGES_SESSION.has(command.name))
+    throw new ReplyError('ERR This Redis command is not allowed from script')
+  refuseDenied(session, command, args)
+  if (command.reads) rememberKeys(session, command, args)
+  if (readOnly && (command.writes || command.publishes))
+    throw new ReplyError('ERR Write commands are not allowed from read-only scripts.')
 }
 
 function refuseDenied({ user, server, client }: Session, command: ResolvedCommand, args: Arguments): void {

@@ -73,6 +73,12 @@ export class ResolvedCommand {
     return count === 2 ? this.#withOneKey : this
   }
 
+  /** Returns the subcommand that the arguments name, or else this command. */
+  subcommandFor(args: Arguments): ResolvedCommand {
+    if (this.action.kind !== 'container' || args.count === 1) return this
+    return this.subcommands.find(({ row }) => args.is(1, row.name)) ?? this
+  }
+
   accepts(count: number): boolean {
     return this.arity >= 0 ? count === this.arity : count >= -this.arity
   }
@@ -166,12 +172,8 @@ export class CommandTable {
  */
 export function resolveCommand(found: ResolvedCommand | undefined, args: Arguments): ResolvedCommand {
   if (found === undefined) throw unknownCommand(args)
-  let command = found
-  if (found.action.kind === 'container' && args.count > 1) {
-    const child = found.subcommands.find((candidate) => args.is(1, candidate.row.name))
-    if (child === undefined) throw unknownSubcommand(args, found.row.name)
-    command = child
-  }
+  const command = found.subcommandFor(args)
+  if (command.action.kind === 'container' && args.count > 1) throw unknownSubcommand(args, found.row.name)
   if (!command.accepts(args.count)) throw new ReplyError(wrongNumberOfArguments(command.name))
   return command
 }
