@@ -3,27 +3,11 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { PipelineScene } from '../support/pipeline-scene.ts'
+import { COUNT, pipelineOf, USES } from '../support/pipeline-uses.ts'
 
 const test = suite('simulation: round trips')
 
 const ROUND_TRIP_MS = 50
-const SCRIPT = "EVAL return(redis.call('INCR',KEYS[1])) 1"
-/** The commands of one caller. `#` stands for the caller's number. */
-const USES = [
-  ['SET a# 1 EX 60', 'GET a#'],
-  ['DEL gone# lost#'],
-  ['MGET a# b# c#'],
-  ['MSET b# 1 c# 2'],
-  [`${SCRIPT} n#`],
-  [`${SCRIPT} n`],
-  ['MULTI', 'HSET h# f 1', 'EXPIRE h# 60', 'EXEC'],
-  ['MULTI', 'SADD queues q#', 'LPUSH q# job', 'EXEC'],
-  ['SET a# 1', 'PUBLISH changes a#'],
-  ['SET a# 1', 'PING'],
-  ['LPUSH {l#}a 1', 'LMOVE {l#}a {l#}b RIGHT LEFT', 'RENAME {l#}b {l#}c'],
-  ['XADD events * n #', 'XREAD COUNT 1 STREAMS events 0'],
-  [`${SCRIPT} n#`, 'MGET a# b#', 'SET c# 1', 'MULTI', 'HSET h# f 1', 'EXEC'],
-]
 const UNSHARDED_USES = [
   ['MULTI', 'SET a# 1', 'PUBLISH changes a#', 'EXEC'],
   ["EVAL return(redis.call('PUBLISH','c','m')) 0"],
@@ -40,8 +24,8 @@ for (const [profile, at, most] of [
     const connection = scene.connect(scene.membersFor('n')[at])
     connection.commandsPerTurn = 20
     scene.setRoundTrip(ROUND_TRIP_MS)
-    for (const use of profile === 'store' ? [...USES, ...UNSHARDED_USES] : USES) {
-      const commands = Array.from({ length: 30 }, (_, i) => use.map((line) => line.replaceAll('#', `${i}`))).flat()
+    for (const use of [...Object.values(USES), ...(profile === 'store' ? UNSHARDED_USES : [])]) {
+      const commands = pipelineOf(use)
       const startedMs = scene.run.clock.now()
       assert.equal(
         scene.ask(connection, commands).filter((reply) => reply.startsWith('-')),
@@ -59,7 +43,7 @@ test("a write that waits for a replica delays no other client's read", () => {
   const [, forwarder] = scene.membersFor('n')
   const writer = scene.connect(forwarder)
   scene.setRoundTrip(ROUND_TRIP_MS)
-  writer.send([`${SCRIPT} n`, 'SET a 1'])
+  writer.send([`${COUNT} n`, 'SET a 1'])
   scene.ask(scene.connect(forwarder), ['GET b', 'MGET b c'])
   assert.equal(writer.replies, [])
   scene.run.close()

@@ -452,6 +452,23 @@ test('requests in flight are still answered when close begins', async () => {
   await closed
 })
 
+test('close answers the commands that a busy connection has begun, and begins no others', async () => {
+  const clock = new SteppedClock()
+  const held = new HeldCache(localCache().cache, (key) => key.startsWith('far'))
+  const server = await start({ clock, cache: held.cache })
+  const client = await server.client()
+  client.send('INCR far\r\nPING\r\nSELECT 0\r\nINCR near\r\n')
+  await until(() => held.held.length > 0, 'the request to be in flight')
+  const closed = server.resp.close(2_000)
+  clock.advance(1_100)
+  held.release('far')
+  await client.expect(':1\r\n+PONG\r\n')
+  clock.advance(800)
+  await client.closed()
+  await closed
+  assert.is(server.resp.stats().commandsTotal['incr'], 1)
+})
+
 test('command durations are observed, and the commands of a pipeline share one', async () => {
   const observed = new Map<string, number>()
   const startedMs = performance.now()

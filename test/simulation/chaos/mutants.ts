@@ -387,6 +387,41 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: '../cache/remote/slot-order.test.ts',
     test: 'a script with a lost response is not repeated',
   },
+  'units-overtake': {
+    consequence: 'a pipelined script or transaction takes effect before an earlier command on its slot',
+    rewrites: [
+      {
+        file: 'commands/execute/request-order.ts',
+        find: 'lane?.waiting != null || !begin()',
+        replace: '(send(finish, unit, false), false)',
+      },
+    ],
+    seed: 12,
+  },
+  'messages-overtake': {
+    consequence: 'a subscriber hears of a write that has not happened yet',
+    rewrites: [
+      {
+        file: 'commands/execute/pipeline.ts',
+        find: 'if (!request.room.isBehind) publish(sent)',
+        replace: 'if (true) publish(sent)',
+      },
+    ],
+    file: 'pipeline-order.test.ts',
+    test: 'a message follows the earlier writes',
+  },
+  'acknowledgement-shared-too-widely': {
+    consequence: 'a write gets OK when the replica has only an earlier one',
+    rewrites: [
+      {
+        file: 'replication/replicas/ack-waiters.ts',
+        find: 'sender.writtenSequence === writtenSequence',
+        replace: 'true',
+      },
+    ],
+    file: 'pipeline-order.test.ts',
+    test: 'no pipelined write gets OK',
+  },
   'invalidation-not-repeated': {
     consequence: 'a client keeps an old value permanently if the report of its change overtakes the reply that has it',
     rewrites: [
