@@ -14,6 +14,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
 import { parseArgs } from 'node:util'
 import { whyNoNetwork } from '../test/support/namespaces.ts'
+import { measureApplications } from './applications/index.ts'
 import { measureCacheAside } from './cache-aside.ts'
 import { measureAck, measureFailovers, measureStops } from './cluster/index.ts'
 import { measureLatency } from './cluster/latency.ts'
@@ -38,7 +39,7 @@ import { measurePersistence } from './persistence.ts'
 import { measureHour } from './production/hour.ts'
 import { measurePaced } from './production/paced.ts'
 import { measureAway, measureMillions, measureQuota } from './production/restarts.ts'
-import { measureZones } from './production/zones.ts'
+import { measureRoundTrips } from './production/round-trips.ts'
 import { measureProgram } from './programs.ts'
 import { type Section, sectionText, withReport, wrapped } from './report.ts'
 import { measureResp } from './resp.ts'
@@ -48,6 +49,7 @@ import { measureMembers } from './three-members.ts'
 
 const MAIN_PAGE = 'docs/concepts/benchmarks.md'
 const FAILURES_PAGE = 'docs/operating/failures.md'
+const PIPELINES_PAGE = 'docs/concepts/pipelines.md'
 const DEFAULT_ROUNDS = 5
 const MOST_ROUNDS = 100
 
@@ -82,13 +84,16 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | null>>>
     return has('valkey-server') ? measurePaced(plan) : null
   },
 
+  async applications(plan) {
+    return has('valkey-server') ? measureApplications(plan) : null
+  },
   async millions(plan) {
     return has('valkey-server') ? measureMillions(plan, Number(options['store-mib'])) : null
   },
 
   away: measureAway,
 
-  zones: measureZones,
+  trips: measureRoundTrips,
 
   quota: measureQuota,
 
@@ -158,9 +163,10 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   bench: { page: MAIN_PAGE, names: ['resp', 'http'] },
   'bench aside': { page: MAIN_PAGE, names: ['aside'] },
   'bench paced': { page: MAIN_PAGE, names: ['paced'] },
+  'bench applications': { page: PIPELINES_PAGE, names: ['applications'] },
   'bench millions': { page: 'docs/concepts/scaling.md', names: ['millions'] },
   'bench away': { page: FAILURES_PAGE, names: ['away'] },
-  'bench zones': { page: 'docs/operating/sizing.md', names: ['zones'] },
+  'bench trips': { page: PIPELINES_PAGE, names: ['trips'] },
   'bench quota': { page: 'docs/operating/sizing.md', names: ['quota'] },
   'bench hour': { page: 'docs/operating/sizing.md', names: ['hour'] },
   'bench kubernetes': { page: MAIN_PAGE, names: ['kubernetes'] },

@@ -3,7 +3,7 @@
  * At this pace it handles one or two, so a request costs several times as much.
  */
 import type { Profile } from '../../src/config/profiles.ts'
-import { BOTH_CORES, HOST } from '../machine.ts'
+import { BOTH_CORES } from '../machine.ts'
 import type { Section } from '../report.ts'
 import type { Plan } from '../rounds.ts'
 import { cpuMicrosOf, type ServerProcess } from '../server-process.ts'
@@ -43,7 +43,7 @@ export async function measurePaced({ quick }: Plan): Promise<Section> {
   ): Promise<string[]> => {
     const isPersistent = profile === 'store'
     await using pods = await Pods.start(count, DEFAULT_STORE_MIB, { isPersistent }, { profile, ...flags })
-    const asked = profile === 'store' ? [await primaryOf(pods)] : pods.all
+    const asked = profile === 'store' ? [await pods.primary()] : pods.all
     return await measure(pods.all, asked, asked.length * 20_000)
   }
   return {
@@ -63,11 +63,4 @@ export async function measurePaced({ quick }: Plan): Promise<Section> {
     ],
     notes: [],
   }
-}
-
-/** The member to which the Service of the primary leads. The names end in the members' numbers. */
-async function primaryOf(pods: Pods): Promise<ServerProcess> {
-  const response = await fetch(`http://${HOST}:${pods.at(0).httpPort}/explain/key`)
-  const { primary } = (await response.json()) as { primary: string }
-  return pods.at(Number(primary.at(-1)))
 }

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 import { joinGroup, removeGroup } from '../control-group.ts'
-import { BOTH_CORES } from '../machine.ts'
+import { BOTH_CORES, HOST } from '../machine.ts'
 import type { ServerProcess } from '../server-process.ts'
 import { type Flags, jackdawMembers, type MemberPlan } from '../servers.ts'
 import { ask, type Clients } from './clients.ts'
@@ -34,6 +34,13 @@ export class Pods implements AsyncDisposable {
 
   at(i: number): ServerProcess {
     return this.all[i] as ServerProcess
+  }
+
+  /** The primary of a store. */
+  async primary(): Promise<ServerProcess> {
+    const response = await fetch(`http://${HOST}:${this.at(0).httpPort}/explain/key`)
+    const { primary } = (await response.json()) as { primary: string }
+    return this.at(Number(primary.at(-1)))
   }
 
   async countKeys(): Promise<number> {

@@ -1,68 +1,52 @@
 /**
- * A round trip of 2 ms between members, as between zones. The members advertise the address of a
+ * How often a pipeline waits for other members. The members advertise the address of a
  * proxy that delays their streams, because many kernels of virtual machines lack netem.
  */
 import { createSocket } from 'node:dgram'
 import { createConnection, createServer, type Socket } from 'node:net'
-import { HOST, SERVER_CORE } from '../machine.ts'
+import { setTimeout as pause } from 'node:timers/promises'
+import { CALLERS, pipelineOf, USES } from '../../test/support/pipeline-uses.ts'
+import { HOST } from '../machine.ts'
 import type { Section } from '../report.ts'
 import { median, type Plan } from '../rounds.ts'
-import { Clients, connect, fill, keyOf, send, VALUE } from './clients.ts'
+import { connect, send } from './clients.ts'
 import { DEFAULT_STORE_MIB, Pods } from './pods.ts'
 
 const PROXY_HOST = '127.0.0.2'
-const ROUND_TRIP_MS = 2
-const PIPELINE = 100
-/** At this rate, a read often waits for the answer to the previous batch. */
-const RATE = 500
+/** So long that the speed of the machine hardly matters. */
+const ROUND_TRIP_MS = 50
+/** Until slots have moved to their members. */
+const SETTLE_MS = 10_000
 
-export async function measureZones({ quick }: Plan): Promise<Section> {
-  using proxy = new DelayingProxy()
-  const plan = { cores: String(SERVER_CORE), onPorts: (ports: readonly number[]) => proxy.listen(ports) }
-  await using pods = await Pods.start(3, DEFAULT_STORE_MIB, plan, { 'advertise-host': PROXY_HOST })
-  await fill(pods.all, PIPELINE)
-  const line = await connect(pods.at(0))
-  const time = async (commands: string[][], roundTripMs: number): Promise<number> => {
-    proxy.delayMs = roundTripMs / 2
-    const beganMs = performance.now()
-    await send(line, ...commands)
-    return performance.now() - beganMs
+export async function measureRoundTrips({ rounds }: Plan): Promise<Section> {
+  const rows = Object.keys(USES).map((name) => [name])
+  for (const profile of ['cache', 'read-heavy', 'store']) {
+    using proxy = new DelayingProxy()
+    const plan = { onPorts: (ports: readonly number[]) => proxy.listen(ports) }
+    await using pods = await Pods.start(3, DEFAULT_STORE_MIB, plan, { profile, 'advertise-host': PROXY_HOST })
+    await pause(SETTLE_MS)
+    const primary = await pods.primary()
+    const forwarder = pods.at(pods.at(0) === primary ? 1 : 0)
+    for (const member of profile === 'store' ? [primary, forwarder] : [forwarder]) {
+      const line = await connect(member)
+      for (const [i, use] of Object.values(USES).entries()) {
+        const time = async (roundTripMs: number): Promise<number> => {
+          proxy.delayMs = roundTripMs / 2
+          await pause(2 * ROUND_TRIP_MS)
+          const beganMs = performance.now()
+          await send(line, ...pipelineOf(use))
+          return performance.now() - beganMs
+        }
+        const addedMs: number[] = []
+        for (let round = 0; round < rounds; round++) addedMs.push((await time(ROUND_TRIP_MS)) - (await time(0)))
+        rows[i]?.push(Math.max(0, median(addedMs) / ROUND_TRIP_MS).toFixed(0))
+      }
+    }
   }
-  const reads = Array.from({ length: PIPELINE }, (_, i) => ['GET', keyOf(i)])
-  // Only a forwarded read is slowed by a long round trip.
-  let forwarded = 0
-  while ((await time([['GET', keyOf(forwarded)]], 200)) < 200) forwarded++
-  const mixed = Array.from({ length: PIPELINE / 5 }, (_, i) => [
-    ['GET', keyOf(i)],
-    ['SET', `string:${i}`, VALUE],
-    ['INCR', `counter:${i}`],
-    ['HSET', `hash:${i}`, 'field', VALUE],
-    ['EXPIRE', `hash:${i}`, '60'],
-  ]).flat()
-  const rows: string[][] = []
-  const add = async (
-    name: string,
-    rounds: number,
-    measure: (roundTripMs: number) => Promise<number>,
-  ): Promise<void> => {
-    const pairs: [number, number][] = []
-    for (let i = 0; i < (quick ? rounds / 5 : rounds); i++) pairs.push([await measure(0), await measure(ROUND_TRIP_MS)])
-    const [nearMs, farMs] = [median(pairs.map(([ms]) => ms)), median(pairs.map(([, ms]) => ms))]
-    rows.push([name, ...[nearMs, farMs, (farMs - nearMs) / ROUND_TRIP_MS].map((figure) => figure.toFixed(2))])
-  }
-  const read = ['GET', keyOf(forwarded)]
-  await add(`pipeline of ${PIPELINE} \`GET\``, 1000, (ms) => time(reads, ms))
-  await add(`pipeline of ${PIPELINE} mixed reads and writes`, 1000, (ms) => time(mixed, ms))
-  await add('a forwarded `GET`', 1000, (ms) => time([read], ms))
-  using clients = new Clients([pods.at(0)], RATE, (own) => send(own, read))
-  await add(`the same, ${RATE} per second`, 20, async (ms) => {
-    proxy.delayMs = ms / 2
-    return (await clients.report(500)).p50Ms
-  })
   return {
-    title: `A round trip of ${ROUND_TRIP_MS} ms between members`,
-    text: 'Medians in ms. The pipelines use many slots. A proxy between the members adds the delay.',
-    head: ['', 'without the delay', 'with it', 'added round trips'],
+    title: `Round trips for ${CALLERS} callers`,
+    text: `All callers send their commands at once, on one connection. A proxy gives the streams between three members a round trip of ${ROUND_TRIP_MS} ms. The figures are the added time, in round trips.`,
+    head: ['each caller sends', '`cache`', '`read-heavy`', '`store`, at the primary', '`store`, forwarded'],
     rows,
     notes: [],
   }
@@ -101,9 +85,8 @@ class DelayingProxy implements Disposable {
     if (this.#queue.push({ dueMs: performance.now() + this.delayMs, deliver }) === 1) this.#poll()
   }
 
-  /** Timers are too coarse for a delay of 1 ms. */
   readonly #poll = (): void => {
     while ((this.#queue[0]?.dueMs ?? Number.POSITIVE_INFINITY) <= performance.now()) this.#queue.shift()?.deliver()
-    if (this.#queue.length > 0) setImmediate(this.#poll)
+    if (this.#queue.length > 0) setTimeout(this.#poll, 1)
   }
 }
