@@ -96,6 +96,8 @@ export interface NodeOptions extends ClusterMembersOptions {
   readonly maxStaleMs: number
   /** The default acknowledgement mode, for writes whose client names none. */
   readonly ack: AckMode
+  /** The highest feature level that the member offers. Default: `FEATURE_LEVEL`. */
+  readonly maxFeatureLevel?: number
   /**
    * Minimum age of a tombstone before it is purged. Within this time, a repeated or delayed write
    * cannot undo the deletion. Default: `TOMBSTONE_MS`.
@@ -207,7 +209,7 @@ export class Node {
       membership: this.#membership,
       members,
       logger,
-      supportedLevel: FEATURE_LEVEL,
+      supportedLevel: options.maxFeatureLevel ?? FEATURE_LEVEL,
       restoredLevel: () => (members.mayStartAlone() ? (this.#store.log?.featureLevel ?? 0) : 0),
     })
     this.#calls = new Calls(clock, logger)
@@ -616,7 +618,7 @@ export class Node {
       protocolPorts: NO_PORTS,
       replicas: Math.min(replicas, MAX_META_REPLICAS),
       featureLevel: 0,
-      maxFeatureLevel: FEATURE_LEVEL,
+      maxFeatureLevel: this.#options.maxFeatureLevel ?? FEATURE_LEVEL,
     }
     // The generation is the wall-clock time of the start, so each restart gets a higher generation.
     // If the clock was set back, gossip reveals the higher generation of the earlier process, and

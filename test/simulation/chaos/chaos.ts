@@ -32,6 +32,7 @@ import { Scripts } from './workloads/scripts.ts'
 import { Transfers } from './workloads/transfers.ts'
 import { Watchers } from './workloads/watchers.ts'
 import { WriterWatch } from './writer-watch.ts'
+import { FEATURE_LEVEL } from '../../../src/model/peer-protocol.ts'
 
 export interface RunOptions {
   /** Prints the logs of the members and all requests. */
@@ -86,13 +87,15 @@ export function chaos(seed: number, options: RunOptions = {}): Outcome {
 function runSeed(seed: number, { print = false, endsEarly = false }: RunOptions): Outcome {
   const plan = planOf(seed)
   const { maxMemoryBytes, evictionPolicy, unshardedDatabases, partition } = plan
+  // Only pipelines use level 1. Its gossip would change the course of the pinned seeds.
+  const maxFeatureLevel = plan.pipelines ? FEATURE_LEVEL : 0
   const run = cluster({
     nodes: plan.nodes,
     seed,
     replicas: plan.replicas,
     zones: plan.zones,
     network: { loss: plan.loss, duplication: plan.duplication, maxDelayMs: plan.maxDelayMs },
-    node: { maxMemoryBytes, evictionPolicy, unshardedDatabases, partition, ...plan.lifetimes },
+    node: { maxMemoryBytes, evictionPolicy, unshardedDatabases, partition, maxFeatureLevel, ...plan.lifetimes },
     gossipedDatabasesOf: () => unshardedDatabases,
     verbose: print,
   })
