@@ -1,9 +1,9 @@
-/** How often 30 callers who share a connection wait for other members. */
+/** How often the callers who share a connection wait for other members. */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { PipelineScene } from '../support/pipeline-scene.ts'
-import { COUNT, pipelineOf, USES } from '../support/pipeline-uses.ts'
+import { COUNT, pipelineOf, USES, CALLERS } from '../support/pipeline-uses.ts'
 
 const test = suite('simulation: round trips')
 
@@ -19,7 +19,7 @@ for (const [profile, at, most] of [
   ['store', 0, 2],
   ['store', 1, 5],
 ] as const) {
-  test(`${profile}, ${at === 0 ? 'at the primary' : 'forwarded'}: a pipeline needs at most ${most} round trips`, () => {
+  test(`${profile}, ${at === 0 ? 'at the primary' : 'forwarded'}: ${CALLERS} callers need at most ${most} round trips`, () => {
     const scene = new PipelineScene(profile)
     const connection = scene.connect(scene.membersFor('n')[at])
     connection.commandsPerTurn = 20

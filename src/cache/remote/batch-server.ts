@@ -8,11 +8,11 @@
  * response is sent when all have their outcome.
  *
  * An operation that would have to wait is returned unexecuted, and its sender repeats it as a
- * single request. The same happens if its result is large or no longer fits into the response. Later
- * operations on its slot are returned too, to keep their order.
+ * single request. The same happens if its result is large or no longer fits into the response.
+ * Later operations on its slot are returned too, to keep their order.
  *
- * The result of a transaction or script (a unit) is known only afterwards, so it may be large. Units
- * can also take long, so the rest of a batch is postponed after `MAX_BATCH_EXECUTION_MS`.
+ * The result of a transaction or script (a unit) is known only afterwards, so it may be large.
+ * Units can also take long, so the rest of a batch is postponed after `MAX_BATCH_EXECUTION_MS`.
  */
 
 import { CallKind } from '../../generated/peer.ts'
