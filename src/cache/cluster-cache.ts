@@ -113,7 +113,9 @@ export class ClusterCache {
       this.#router,
       this.#executor,
       peerRunner,
-      this.#atomicRequests, this.#largeWrites, this.#batches,
+      this.#atomicRequests,
+      this.#largeWrites,
+      this.#batches,
       reads,
       this.#counters,
     )
@@ -184,16 +186,24 @@ export class ClusterCache {
 
   keepsOrder(operation: Operation): boolean {
     const { batch, key, keyStart, keyEnd } = operation
-    if (!operation.isBatched) return batch === EXECUTED
+    if (!operation.isBatched) return this.#mayFollowHere(batch)
     if (acceptsReplica(operation) && this.#batches.copyOf(operation) !== null) return true
     const route = this.#ownership.route(slotOf(key, keyStart, keyEnd))
     return route !== null && route !== 'here' && this.#batches.takes(operation, route)
   }
 
   keepsUnitOrder(unit: PipelinedUnit): boolean {
-    if (unit.batch <= 0) return unit.batch === EXECUTED
+    if (unit.batch <= 0) return this.#mayFollowHere(unit.batch)
     const route = this.#ownership.route(unit.slot)
     return route !== null && route !== 'here' && this.#batches.takesUnit(unit, route)
+  }
+
+  /**
+   * Whether a request may follow one that is in no batch. While a replica is far behind, it waits
+   * for the confirmation. Otherwise a pipeline could overflow the backlog and fail.
+   */
+  #mayFollowHere(batch: number): boolean {
+    return batch === EXECUTED && !this.#ownership.hasCongestedReplica
   }
 
   executeBatch(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number {

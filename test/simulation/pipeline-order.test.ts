@@ -2,6 +2,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { MAX_BACKLOG_BYTES } from '../../src/replication/options.ts'
 import { PipelineScene } from '../support/pipeline-scene.ts'
 import { COUNT } from '../support/pipeline-uses.ts'
 
@@ -60,6 +61,17 @@ test('no pipelined write gets OK unless a replica has confirmed it', () => {
     connection.replies.map((reply) => reply.split(' ')[0]),
     ['+OK', '-NOTCONFIRMED', '-NOTCONFIRMED', '-NOTCONFIRMED', '-TRYAGAIN'],
   )
+  scene.run.close()
+})
+
+test('small commands that write much wait for a replica that is far behind', () => {
+  const scene = new PipelineScene('store')
+  const connection = scene.connect(scene.membersFor('n')[0])
+  scene.ask(connection, ['SETRANGE large 1000000 x'])
+  const copies = Array(Math.ceil(MAX_BACKLOG_BYTES / 1e6) + 1).fill(
+    "EVAL return(redis.call('COPY','large','copy','REPLACE')) 0",
+  )
+  assert.equal([...new Set(scene.ask(connection, copies))], [':1'])
   scene.run.close()
 })
 
