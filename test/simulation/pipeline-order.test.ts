@@ -55,11 +55,11 @@ test('no pipelined write gets OK unless a replica has confirmed it', () => {
   connection.send(['SET n 1'])
   scene.run.clock.advance(6)
   for (const { host } of replicas) scene.run.network.cut(primary.host, host)
-  connection.send(['SET n 2', `${COUNT} n`, 'MSET a 1 b 1', 'SETNX n 4'])
+  connection.send(['SET n 2', `${COUNT} n`, 'MSET a 1 b 1', 'SETNX n 4', 'MSETNX a 2 c 2'])
   scene.run.clock.advance(10_000)
   assert.equal(
     connection.replies.map((reply) => reply.split(' ')[0]),
-    ['+OK', '-NOTCONFIRMED', '-NOTCONFIRMED', '-NOTCONFIRMED', '-TRYAGAIN'],
+    ['+OK', '-NOTCONFIRMED', '-NOTCONFIRMED', '-NOTCONFIRMED', '-TRYAGAIN', '-TRYAGAIN'],
   )
   scene.run.close()
 })

@@ -348,6 +348,8 @@ export class OperationRunner {
         asked = true
         wrote ||= outcome.written
       }
+      // An MSETNX that finds a key is a write whose condition has failed.
+      asked ||= skipped > 0 && operation.condition === Condition.IfAbsent
       each(i, outcome)
       i += skipped
     }
