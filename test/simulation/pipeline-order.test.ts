@@ -1,5 +1,6 @@
 /** The rules of docs/concepts/pipelines.md. */
 import '../support/few-slots.ts'
+import { hash } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { MAX_BACKLOG_BYTES } from '../../src/replication/options.ts'
@@ -31,6 +32,19 @@ test('a message follows the earlier writes and messages of its connection, also 
     assert.equal(heard, ['1 after 1', '2 after 1', '3 after 1', '4 after 1'])
     scene.run.close()
   }
+})
+
+test('a script that must be fetched from another member keeps its place', () => {
+  const scene = new PipelineScene('cache')
+  const [primary, forwarder] = scene.membersFor('n')
+  const [there, here] = [scene.connect(primary), scene.connect(forwarder)]
+  for (let i = 0; i < 20; i++) {
+    const source = `return redis.call('GET', KEYS[1]) + ${i}`
+    scene.ask(there, [['EVAL', source, '1', 'n']])
+    const replies = scene.ask(here, ['SET n 100', `EVALSHA ${hash('sha1', source)} 1 n`, 'SET n 0'])
+    assert.equal(replies, ['+OK', `:${100 + i}`, '+OK'])
+  }
+  scene.run.close()
 })
 
 test('after a lost response, nothing is repeated that a later write may have followed', () => {

@@ -28,6 +28,9 @@ const MAX_BYTES = 48 * 1024 * 1024
 const LOADED_SHARE = 7 / 8
 /** The memory of a script in addition to its source. */
 const OVERHEAD_BYTES = 512
+/** How long, and at what interval, a member looks for a script that another one has sent. */
+const ARRIVAL_MS = 1000
+const ARRIVAL_CHECK_MS = 2
 
 const LOAD = 0x4c
 const KEEP = 0x4b
@@ -125,7 +128,15 @@ export class ScriptCache {
 
   /** Asks the other members for a script that is not known here. */
   fetch(sha: string, done: (script: Script | undefined) => void): void {
-    this.#cluster.publish(MEMBER_CHANNEL, message(WANTED, Buffer.from(sha)), () => done(this.get(sha)))
+    // The script comes over another connection than the response, and so can arrive after it.
+    const look = (leftMs: number): void => {
+      const script = this.get(sha)
+      if (script !== undefined || leftMs <= 0) done(script)
+      else this.#clock.after(ARRIVAL_CHECK_MS, () => look(leftMs - ARRIVAL_CHECK_MS))
+    }
+    this.#cluster.publish(MEMBER_CHANNEL, message(WANTED, Buffer.from(sha)), (_, senders) =>
+      look(senders ? ARRIVAL_MS : 0),
+    )
   }
 
   flush(done: () => void): void {
@@ -134,9 +145,9 @@ export class ScriptCache {
 
   /**
    * Handles a message about scripts that a member has published: a script to store, a request for a
-   * script, or SCRIPT FLUSH.
+   * script, or SCRIPT FLUSH. Returns whether this member has sent a requested script.
    */
-  receive(bytes: Buffer): void {
+  receive(bytes: Buffer): boolean {
     const type = bytes[0]
     const body = bytes.subarray(1)
     if (type === LOAD || type === KEEP) {
@@ -145,6 +156,7 @@ export class ScriptCache {
       const stored = this.#scripts.get(body.toString('latin1'))
       if (stored !== undefined)
         this.#cluster.publish(MEMBER_CHANNEL, message(stored.loaded ? LOAD : KEEP, stored.script.body), () => {})
+      return stored !== undefined
     } else if (type === FLUSH) {
       this.#flushes++
       this.refusals = 0
@@ -152,6 +164,7 @@ export class ScriptCache {
       this.#bytes = 0
       this.#loadedBytes = 0
     }
+    return false
   }
 
   #loaded(): Script[] {

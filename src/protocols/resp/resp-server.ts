@@ -244,8 +244,7 @@ export class RespServer {
     this.#unsubscribe = options.cache.cluster.subscribe((channel, message) => {
       if (channel.equals(SHARD_CHANNEL)) return this.#pubsub.deliverToShard(message)
       if (!channel.equals(MEMBER_CHANNEL)) return this.#pubsub.deliver(channel, message)
-      this.#scripts.receive(message)
-      return 0
+      return Number(this.#scripts.receive(message))
     })
     options.access.onChange(() => {
       for (const connection of this.#connections.values()) connection.renewUser()
