@@ -63,11 +63,11 @@ test('slow scripts keep their order, and give way to those of another client', (
   assert.equal([scene.executed.join(''), scene.errors], ['abXcde', []])
 })
 
-test('the postponed scripts of a client that has left are not executed much later', () => {
+test('a client that has closed its side loses no postponed script', () => {
   const scene = new Scene(150)
   scene.send('abcd', { gone: true })
   scene.clock.advance(100)
-  assert.equal([scene.executed.join(''), scene.errors], ['ab', ['TRY_AGAIN', 'TRY_AGAIN']])
+  assert.equal([scene.executed.join(''), scene.errors], ['abcd', []])
 })
 
 test.run()
