@@ -106,12 +106,33 @@ test('a command that has begun on one slot is completed if its client leaves', (
   const [primary, forwarder] = scene.membersFor('n')
   const connection = scene.connect(forwarder)
   connection.commandsPerTurn = 1
-  scene.setRoundTrip(20)
+  scene.setRoundTrip(300)
   connection.send(['SET n 1', 'MSET n 2 other 2'])
   scene.run.clock.advance(5)
   connection.close()
-  scene.run.clock.advance(100)
+  scene.run.clock.advance(1000)
   assert.equal(scene.ask(scene.connect(primary), ['MGET n other']), ['*2 $1 2 $1 2'])
+  scene.run.close()
+})
+
+test('a write that waits for its slot is held by CLIENT PAUSE, and dropped long after its client has left', () => {
+  const scene = new PipelineScene('cache')
+  const [, forwarder] = scene.membersFor('n')
+  const [connection, other] = [scene.connect(forwarder), scene.connect(forwarder)]
+  const valueAfter = (ms: number): string[] => {
+    scene.run.clock.advance(ms)
+    return scene.ask(other, ['GET n'])
+  }
+  connection.commandsPerTurn = 1
+  scene.setRoundTrip(300)
+  connection.send(['SET n 1', 'SET n 2'])
+  scene.run.clock.advance(5)
+  scene.ask(other, ['CLIENT PAUSE 2000 WRITE'])
+  assert.equal([valueAfter(1000), valueAfter(2000)], [['$1 1'], ['$1 2']])
+  connection.send(['SET n 3', 'SET n 4'])
+  scene.run.clock.advance(5)
+  connection.close()
+  assert.equal(valueAfter(1000), ['$1 3'])
   scene.run.close()
 })
 

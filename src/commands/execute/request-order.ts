@@ -25,10 +25,13 @@ import {
 import { HALF_CLOSE_MS } from '../../cache/options.ts'
 import { UNKNOWN_BYTES } from '../../cache/response-room.ts'
 import type { Room } from '../../connections/room-queue.ts'
-import type { Clock } from '../../lib/clock.ts'
+import type { Clock, Timer } from '../../lib/clock.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
 import type { Done } from '../../model/errors.ts'
 import { isSharded, slotIn, slotOf, UNSHARDED_SLOT } from '../../model/slot.ts'
+
+/** How often a waiting write checks whether CLIENT PAUSE has ended. */
+const PAUSE_CHECK_MS = 10
 
 /** What the order needs to know about a command in progress. */
 export interface OrderedCommand {
@@ -38,6 +41,13 @@ export interface OrderedCommand {
   readonly isFinished: boolean
   /** The callback of the command's operation, if it has only one. */
   readonly done: Done<Outcome>
+}
+
+/** The parts of a `Session` that the order uses. */
+interface Client {
+  readonly cache: Cache
+  readonly clock: Clock
+  readonly server: { readonly pause: object | null }
 }
 
 export interface Lane {
@@ -54,6 +64,9 @@ export interface Lane {
 
 interface Waiting {
   readonly command: OrderedCommand
+  readonly writes: boolean
+  /** True if the command has other requests, which may have been executed. */
+  readonly isPart: boolean
   /** Begins the request. Returns false, without an effect, if it could overtake an earlier one. */
   readonly begin: () => boolean
 }
@@ -66,7 +79,7 @@ export class RequestOrder {
   publishers = 0
   /** Called when the latest command has made its last request. */
   onComplete: () => void = () => {}
-  readonly #session: { readonly cache: Cache; readonly clock: Clock }
+  readonly #session: Client
   readonly #lanes = new Map<number, Lane>()
   /** The lanes that have waiting requests. */
   readonly #congested = new Set<Lane>()
@@ -76,10 +89,13 @@ export class RequestOrder {
   #mayOverlap = false
   /** The number of requests that the latest command has yet to make. `null` for a barrier. */
   #expected: number | null = null
+  #isSplit = false
   #isScheduled = false
+  #isRevoked = false
+  #pauseCheck: Timer | null = null
   #closedMs: number | null = null
 
-  constructor(session: { readonly cache: Cache; readonly clock: Clock }) {
+  constructor(session: Client) {
     this.#session = session
   }
 
@@ -99,9 +115,14 @@ export class RequestOrder {
     return this.#closedMs !== null
   }
 
-  /** Whether the client has left so long ago that its waiting writes could overwrite newer ones. */
+  /**
+   * Whether the waiting requests are dropped. They are once the client has left so long ago that
+   * they could overwrite newer writes, unless that would leave half of a command.
+   */
   get isAbandoned(): boolean {
-    return this.#closedMs !== null && this.#session.clock.now() - this.#closedMs >= HALF_CLOSE_MS
+    if (this.#isRevoked) return true
+    if (this.#closedMs === null || this.#session.clock.now() - this.#closedMs < HALF_CLOSE_MS) return false
+    return !this.#congested.values().some(({ waiting }) => waiting?.some(({ writes, isPart }) => writes && isPart))
   }
 
   /** Whether a request that cannot travel in a batch would have to wait for its slot. */
@@ -120,6 +141,7 @@ export class RequestOrder {
   /** Announces the number of all requests of the latest command, before the first one. */
   expect(requests: number): void {
     if (this.#mayOverlap) this.#expected = requests
+    this.#isSplit = requests > 1
     this.#mayOverlap = false
   }
 
@@ -142,7 +164,7 @@ export class RequestOrder {
     const lane = this.#lanes.size === 0 ? undefined : this.#lanes.get(operation.slotIn(cache.database))
     if (lane?.waiting != null || !this.#beginOperation(command, lane, operation, done)) {
       const begin = this.#beginOperation.bind(this, command, lane, operation.copy(), done)
-      this.#wait(lane as Lane, { command, begin })
+      this.#wait(lane as Lane, isWrite(operation), begin)
     }
     this.#made()
   }
@@ -178,7 +200,7 @@ export class RequestOrder {
   }
 
   /** Lets the requests proceed that have waited for a command whose own are now answered. */
-finished(command: OrderedCommand): void {
+  finished(command: OrderedCommand): void {
     for (let lane = command.lanes.pop(); lane !== undefined; lane = command.lanes.pop()) {
       if (lane.latest === command) lane.latest = null
       if (--lane.commands === 0 && lane.waiting === null) this.#lanes.delete(lane.slot)
@@ -186,18 +208,15 @@ finished(command: OrderedCommand): void {
     if (this.#congested.size > 0 || this.#barred.length > 0) this.#schedule()
   }
 
-  /**
-   * Called when the client has left. Its waiting requests still begin for `HALF_CLOSE_MS`, because
-   * other parts of their commands may have been executed.
-   */
+  /** Called when the client has left. See `isAbandoned`. */
   close(): void {
     this.#closedMs ??= this.#session.clock.now()
   }
 
   /** Lets no waiting request begin any more. */
-abandon(): void {
-this.#closedMs = Number.NEGATIVE_INFINITY
-}
+  abandon(): void {
+    this.#isRevoked = true
+  }
 
   #alone(begin: BeginUnit, done: Finished): void {
     this.bar()
@@ -230,7 +249,7 @@ this.#closedMs = Number.NEGATIVE_INFINITY
       if (!isAnswered) this.#enter(command, lane ?? newLane(slot), unit.batch, writes)
       return true
     }
-    if (lane?.waiting != null || !begin()) this.#wait(lane as Lane, { command, begin })
+    if (lane?.waiting != null || !begin()) this.#wait(lane as Lane, writes, begin)
     // Outside a batch, nothing limits the time and memory that the units of one client take at
     // their primary. So the next command waits for such a unit.
     else if (!isAnswered && unit.batch === 0) return
@@ -266,9 +285,9 @@ this.#closedMs = Number.NEGATIVE_INFINITY
     command.lanes.push(lane)
   }
 
-  #wait(lane: Lane, waiting: Waiting): void {
+  #wait(lane: Lane, writes: boolean, begin: Waiting['begin']): void {
     lane.waiting ??= []
-    lane.waiting.push(waiting)
+    lane.waiting.push({ command: this.#command as OrderedCommand, writes, isPart: this.#isSplit, begin })
     this.#congested.add(lane)
   }
 
@@ -302,6 +321,11 @@ this.#closedMs = Number.NEGATIVE_INFINITY
     for (const lane of this.#congested) {
       const waiting = lane.waiting as Waiting[]
       for (let next = waiting[0]; next !== undefined; next = waiting[0]) {
+        if (next.writes && this.#session.server.pause !== null) {
+          this.#pauseCheck?.cancel()
+          this.#pauseCheck = this.#session.clock.after(PAUSE_CHECK_MS, () => this.#schedule())
+          break
+        }
         // While memory is short, only the oldest command goes on.
         const { room } = next.command
         if ((room.isBehind && !this.#hasRoom(room)) || !next.begin()) break
