@@ -3,13 +3,15 @@
 /** The polynomial with reversed bits. */
 const POLYNOMIAL = 0x95ac9329ac4bc9b5n
 
-const LOW = new Uint32Array(256)
-const HIGH = new Uint32Array(256)
+/** Four tables: the checksum of each byte with 0 to 3 zeros after it (slicing-by-4). */
+const LOW = new Int32Array(4 * 256)
+const HIGH = new Int32Array(4 * 256)
 for (let byte = 0; byte < 256; byte++) {
-  let crc = BigInt(byte)
-  for (let bit = 0; bit < 8; bit++) crc = (crc & 1n) === 0n ? crc >> 1n : (crc >> 1n) ^ POLYNOMIAL
-  LOW[byte] = Number(crc & 0xffffffffn)
-  HIGH[byte] = Number(crc >> 32n)
+  for (let crc = BigInt(byte), at = byte; at < LOW.length; at += 256) {
+    for (let bit = 0; bit < 8; bit++) crc = (crc & 1n) === 0n ? crc >> 1n : (crc >> 1n) ^ POLYNOMIAL
+    LOW[at] = Number(crc & 0xffffffffn)
+    HIGH[at] = Number(crc >> 32n)
+  }
 }
 
 export class Crc64 {
@@ -18,8 +20,18 @@ export class Crc64 {
 
   /** Adds `bytes[start, end)`. */
   update(bytes: Buffer, start: number = 0, end: number = bytes.length): this {
-    let [low, high] = [this.#low, this.#high]
-    for (let i = start; i < end; i++) {
+    let low = this.#low
+    let high = this.#high
+    let i = start
+    for (; i + 4 <= end; i += 4) {
+      const a = 768 + ((low ^ (bytes[i] as number)) & 0xff)
+      const b = 512 + (((low >>> 8) ^ (bytes[i + 1] as number)) & 0xff)
+      const c = 256 + (((low >>> 16) ^ (bytes[i + 2] as number)) & 0xff)
+      const d = (low >>> 24) ^ (bytes[i + 3] as number)
+      low = high ^ (LOW[a] as number) ^ (LOW[b] as number) ^ (LOW[c] as number) ^ (LOW[d] as number)
+      high = (HIGH[a] as number) ^ (HIGH[b] as number) ^ (HIGH[c] as number) ^ (HIGH[d] as number)
+    }
+    for (; i < end; i++) {
       const at = (low ^ (bytes[i] as number)) & 0xff
       low = ((low >>> 8) | (high << 24)) ^ (LOW[at] as number)
       high = (high >>> 8) ^ (HIGH[at] as number)
