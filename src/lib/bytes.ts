@@ -146,6 +146,14 @@ export class ByteWriter {
     this.#buffer = allocate(INITIAL_CAPACITY)
   }
 
+  /** Empties the writer, and leaves its buffer to the caller. */
+  detach(): Buffer {
+    const buffer = this.#buffer
+    this.#buffer = allocate(INITIAL_CAPACITY)
+    this.#length = 0
+    return buffer
+  }
+
   /** A view of the content, valid until the next write. */
   view(): Buffer {
     return this.#buffer.subarray(0, this.#length)

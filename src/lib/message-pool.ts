@@ -47,16 +47,18 @@ export class MessagePool {
    */
   allocate(length: number): Buffer {
     const needed = MESSAGE_HEADROOM + length
-    if (needed > MAX_SHARED_BYTES) {
-      const buffer = buffers.take(needed)
-      this.#large.set(buffer.buffer, buffer)
-      return buffer.subarray(MESSAGE_HEADROOM, needed)
-    }
+    if (needed > MAX_SHARED_BYTES) return this.adopt(buffers.take(needed), length)
     const chunk = this.#chunkFor(needed)
     const at = chunk.at + MESSAGE_HEADROOM
     chunk.at = at + length
     chunk.held++
     return chunk.bytes.subarray(at, at + length)
+  }
+
+  /** Takes over a buffer from the buffer pool that has a message after `MESSAGE_HEADROOM` bytes. */
+  adopt(buffer: Buffer, length: number): Buffer {
+    this.#large.set(buffer.buffer, buffer)
+    return buffer.subarray(MESSAGE_HEADROOM, MESSAGE_HEADROOM + length)
   }
 
   copyOf(message: Buffer): Buffer {

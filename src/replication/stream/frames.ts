@@ -64,13 +64,14 @@
  *     Part 16 has no bytes: the replica asks for a heartbeat.
  *     Part 32 has no bytes: the replica exceeds its memory limit.
  */
-import { type ByteReader, ByteWriter, copyBytes, NO_BYTES } from '../../lib/bytes.ts'
+import { type ByteReader, ByteWriter, copyBytes, MESSAGE_HEADROOM, NO_BYTES } from '../../lib/bytes.ts'
 import type { MessagePool } from '../../lib/message-pool.ts'
 import type { Delta } from '../../model/delta.ts'
 import { encodeDelta } from '../../model/delta-codec.ts'
 import { Entry } from '../../model/entry.ts'
 import { encodeEntry } from '../../model/entry-codec.ts'
 import { encodeRule, type InvalidationRule } from '../../model/invalidation-rule.ts'
+import { OWN_BUFFER_BYTES } from '../../model/own-buffer.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { encodeStamp } from '../../model/stamp-codec.ts'
 import type { Stamp } from '../../model/version.ts'
@@ -182,7 +183,7 @@ export class FrameWriter {
   }
 
   get bytes(): number {
-    return this.#writer.length - MESSAGE_HEADER_BYTES + this.#changes.length + this.#accesses.length
+    return this.#writer.length - MESSAGE_HEADROOM - MESSAGE_HEADER_BYTES + this.#changes.length + this.#accesses.length
   }
 
   /**
@@ -324,10 +325,16 @@ export class FrameWriter {
     this.#end(at)
     HEADER.reset()
     encodeStamp(HEADER.u32(epoch).u48(sequence).u48(sequence), stamp)
-    const { buffer, length } = this.#writer
-    HEADER.buffer.copy(buffer, 0, 0, MESSAGE_HEADER_BYTES)
-    const message = memory === null ? Buffer.allocUnsafe(length) : memory.allocate(length)
-    buffer.copy(message, 0, 0, length)
+    const { buffer } = this.#writer
+    const length = this.#writer.length - MESSAGE_HEADROOM
+    HEADER.buffer.copy(buffer, MESSAGE_HEADROOM, 0, MESSAGE_HEADER_BYTES)
+    let message: Buffer
+    // A further copy of the largest value for each replica would not fit into the pod.
+    if (memory !== null && length >= OWN_BUFFER_BYTES) message = memory.adopt(this.#writer.detach(), length)
+    else {
+      message = memory === null ? Buffer.allocUnsafe(length) : memory.allocate(length)
+      buffer.copy(message, 0, MESSAGE_HEADROOM, MESSAGE_HEADROOM + length)
+    }
     this.reset()
     return message
   }
@@ -336,7 +343,7 @@ export class FrameWriter {
     this.#writer.recycle()
     this.#changes.reset()
     this.#accesses.reset()
-    this.#writer.claim(MESSAGE_HEADER_BYTES)
+    this.#writer.claim(MESSAGE_HEADROOM + MESSAGE_HEADER_BYTES)
   }
 
   #termAndChecks(type: FrameType, term: Term, checks: readonly DigestCheck[], fresh?: boolean): void {
