@@ -20,7 +20,7 @@ export class CommandReply implements ReplySink {
   }
 
   take(buffer: Buffer, end: number): boolean {
-    const copy = Buffer.allocUnsafe(end)
+    const copy = Buffer.allocUnsafeSlow(end)
     buffer.copy(copy, 0, 0, end)
     this.#chunks.push(copy)
     return true
@@ -42,6 +42,8 @@ export class CommandReply implements ReplySink {
     const last = this.writer.withdraw()
     if (this.#chunks.length === 0) return last
     const reply = Buffer.concat([...this.#chunks, last])
+    // Free the chunks now, because a large reply is copied again before any garbage collection.
+    for (const { buffer } of this.#chunks) (buffer as ArrayBuffer).transfer(0)
     this.#chunks = []
     return reply
   }
