@@ -19,6 +19,11 @@ export const MAX_QUEUED_BYTES = 64 * 1024 * 1024
  */
 export const QUEUE_RETRY_MS = 20
 /**
+ * A callback that has run for this long executes no further queued or forwarded request. Higher:
+ * large commands that arrive together pause the member for longer.
+ */
+export const LONG_TURN_MS = 200
+/**
  * The fraction of a request's remaining time that the primary may spend waiting for replicas to
  * acknowledge the write. Higher: the client may time out before it is told that the write was not
  * confirmed.

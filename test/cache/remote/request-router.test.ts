@@ -5,6 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ExpiryMode, Op } from '../../../src/cache/operation.ts'
+import { LONG_TURN_MS, QUEUE_RETRY_MS } from '../../../src/cache/options.ts'
 import { encodeRequest, ResponseStatus } from '../../../src/cache/remote/operation-messages.ts'
 import { CallKind } from '../../../src/generated/peer.ts'
 import { buffers } from '../../../src/lib/buffer-pool.ts'
@@ -424,6 +425,24 @@ test('large requests that wait for the send window follow a new route, and leave
   a.otherwise = 'b'
   send()
   assert.is(network.log.length, 6)
+})
+
+test('after a long request, the other queued ones wait for the next turn, in order', () => {
+  const { b, clock } = trio()
+  b.otherwise = null
+  const sets = ['1', '2', '3'].map((value) => b.set('k', value))
+  let turnMs = LONG_TURN_MS
+  clock.cachedNow = () => clock.now() - b.written.length * turnMs
+  clock.soon = (fn) => void clock.after(1, fn)
+  b.otherwise = 'here'
+  clock.advance(QUEUE_RETRY_MS)
+  assert.equal(
+    sets.map(({ outcome }) => outcome),
+    ['new', 'pending', 'pending'],
+  )
+  turnMs = 0
+  clock.advance(1)
+  assert.is(b.get('k').outcome, 'hit 3')
 })
 
 test.run()
