@@ -42,7 +42,7 @@ import type { ReplicaReads } from '../replica-reads.ts'
 import { type ResponseRoom, UNKNOWN_BYTES, whenRoom } from '../response-room.ts'
 import { LockedEntries, LockedRunner } from './locked-entries.ts'
 import type { RemoteCollection } from './remote-collection.ts'
-import { type LockResponse, type SlotLocks, tooLarge } from './slot-locks.ts'
+import { LARGE_VALUES, type LockResponse, type SlotLocks, tooLarge } from './slot-locks.ts'
 import { type EndTurn, TransactionQueues } from './transaction-queues.ts'
 
 /**
@@ -133,7 +133,10 @@ export class CrossSlotTransactions {
     const { clock, forwardTimeoutMs, store } = this.#context
     if (clock.now() >= deadlineMs || request.requester?.gone === true) {
       request.done(
-        new CacheError('TRY_AGAIN', `the keys could not be locked within ${forwardTimeoutMs} ms: nothing was written`),
+        new CacheError(
+          'TRY_AGAIN',
+          `the keys could not be locked within ${forwardTimeoutMs} ms: nothing was written. ${LARGE_VALUES}`,
+        ),
       )
       return
     }
@@ -367,7 +370,7 @@ function bytesOf(writes: readonly LockedWrite[]): number {
 function tooSlow(): CacheError {
   return new CacheError(
     'TRY_AGAIN',
-    `keys of several slots are locked for ${LOCK_MS} ms, which was too short: nothing was written`,
+    `keys of several slots are locked for ${LOCK_MS} ms, which was too short: nothing was written. ${LARGE_VALUES}`,
   )
 }
 

@@ -347,6 +347,12 @@ export class SlotLocks {
   }
 }
 
+/** The cure for a transaction whose values cannot be copied between members. */
+export const LARGE_VALUES = 'Give keys with large values the same hash tag'
+
 export function tooLarge(what: string, limitBytes: number): CacheError {
-  return new CacheError('MESSAGE_TOO_LARGE', `the ${what} of the transaction are over the limit of ${limitBytes} bytes`)
+  return new CacheError(
+    'MESSAGE_TOO_LARGE',
+    `the ${what} of the transaction are over the limit of ${limitBytes} bytes. ${LARGE_VALUES}`,
+  )
 }
