@@ -10,10 +10,11 @@
 
 import { ByteWriter } from '../lib/bytes.ts'
 import type { ErrorCode } from '../model/errors.ts'
-import type { CollectionKind } from '../model/item.ts'
+import { type CollectionKind, ValueKind } from '../model/item.ts'
 import { EventCode } from '../model/key-event.ts'
+import { Cost, work } from '../model/work.ts'
 import { Collection } from './collection.ts'
-import { StringReader, writeNull, writeString } from './item-encoding.ts'
+import { StringReader, stringEnd, writeNull, writeString } from './item-encoding.ts'
 
 /**
  * The size limit for the results of a command that can return the same item many times, such as
@@ -86,6 +87,25 @@ export class Call {
   /** Appends a string to the results. */
   add(bytes: Buffer, start: number, end: number): void {
     writeString(this.results, bytes, start, end)
+  }
+
+  /** Appends the items with an index in `[from, to)` to the results, or only their keys. */
+  addItems(from: number, to: number, isReversed: boolean, hasValues: boolean = this.collection.items.hasValues): void {
+    const { results } = this
+    const { buffer, items } = this.collection
+    this.reserveReply(to - from, hasValues)
+    if (!isReversed && hasValues === items.hasValues) items.copyTo(results, from, to - from)
+    else
+      items.visit(from, to, isReversed, (at, end) => {
+        results.raw(buffer, at, hasValues ? end : stringEnd(buffer, at))
+        return true
+      })
+  }
+
+  /** Reserves the work budget for a reply with `count` items. */
+  reserveReply(count: number, hasValues: boolean): void {
+    const valueSteps = this.collection.kind === ValueKind.SortedSet ? Cost.number : Cost.reply
+    work.reserve(count * (Cost.reply + (hasValues ? valueSteps : 0)))
   }
 
   addNull(): void {

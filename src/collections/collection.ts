@@ -24,8 +24,9 @@ import { copyBytes, NO_BYTES } from '../lib/bytes.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import { type CollectionKind, ValueKind } from '../model/item.ts'
 import { OWN_BUFFER_BYTES, RECORD_ROOM_BYTES } from '../model/own-buffer.ts'
+import { work } from '../model/work.ts'
 import { putUint32, uint32At } from './item-encoding.ts'
-import { ENTRY_BYTES, HEADER_BYTES, Leaves } from './leaves.ts'
+import { ENTRY_BYTES, HEADER_BYTES, LEAF_BYTES, Leaves } from './leaves.ts'
 import { indexBytesFor, indexElements } from './score-index.ts'
 import { Sequence } from './sequence.ts'
 
@@ -63,6 +64,12 @@ const SIZE = { least: 1.04, shrunk: 1.1, grown: 1.2, most: 1.28 } as const
  * the fraction `share` of its size. Lower: leaves fill up and are moved more often.
  */
 const SLACK = { itemBytes: 8, share: 1 / 4 } as const
+
+/**
+ * A write of up to this many items is always completed. Higher: it can exceed the work budget by
+ * more. Lower: more writes pay for a copy of the value.
+ */
+export const LONG_WRITE_ITEMS = 10_000
 
 const DIRECTORY_BIT = 0x80
 const SMALL_HEADER_BYTES = 3
@@ -109,6 +116,8 @@ export class Collection extends Leaves {
   #formerContent = 0
   #isCopied = false
   #isEdited = false
+  #isLongWrite = false
+  #backup: Buffer | null = null
 
   constructor() {
     super()
@@ -125,7 +134,7 @@ export class Collection extends Leaves {
     this.start = start
     this.end = end
     this.#isCopied = false
-    this.#isEdited = false
+    this.#beginCommand()
     this.#setKind(((value[start] as number) & ~DIRECTORY_BIT) as CollectionKind)
     this.isLarge = ((value[start] as number) & DIRECTORY_BIT) !== 0
     if (this.isLarge) {
@@ -147,10 +156,18 @@ export class Collection extends Leaves {
     this.isLarge = false
     this.#formerContent = 0
     this.#use(this.#copy, MAX_KEPT_BYTES)
-    this.#isEdited = false
+    this.#beginCommand()
     this.used = SMALL_HEADER_BYTES
     this.smallItems = 0
     return this
+  }
+
+  /**
+   * Makes an empty collection large, with room for `Sequence.appendLeaf` to add `bytes` of items.
+   * Any two neighbouring leaves must have more than `LEAF_BYTES` together.
+   */
+  reserveLeaves(bytes: number): void {
+    this.#clear(HEADER_BYTES + bytes + (2 + Math.ceil((2 * bytes) / LEAF_BYTES)) * ENTRY_BYTES)
   }
 
   get length(): number {
@@ -227,10 +244,27 @@ export class Collection extends Leaves {
   edit(items: number, bytes: number): void {
     if (this.#isEdited) return
     this.#isEdited = true
+    if (!this.#isLongWrite) work.commit()
     if (!this.isLarge) {
       if (!this.hasRoom(items, bytes)) this.#enlarge(items, Math.max(0, bytes))
       else if (!this.#isCopied) this.#moveToCopy(this.#copy, MAX_KEPT_BYTES)
     } else if (!this.hasRoom(items, bytes)) this.#grow(items, this.#withIndex(items, bytes))
+    if (!this.#isLongWrite || this.#isCopied || !work.mayRefuse) return
+    this.#backup = work.allocate(this.end - this.start)
+    this.buffer.copy(this.#backup, 0, this.start, this.end)
+  }
+
+  /**
+   * Announces, before `edit`, that the command handles this many items one by one. With many, the
+   * work budget may end it after its first changes. `edit` then saves the value for `undo`.
+   */
+  expectItems(count: number): void {
+    this.#isLongWrite ||= count > LONG_WRITE_ITEMS
+  }
+
+  /** Restores the stored value after the work budget has ended a command. */
+  undo(): void {
+    this.#backup?.copy(this.buffer, this.start)
   }
 
   /**
@@ -251,6 +285,12 @@ export class Collection extends Leaves {
     if (this.#isCopied) this.#truncate(this.#formerContent > 0 ? this.#sizeFor(packed, SIZE.grown) : packed)
     else if (this.end - this.start > this.#sizeFor(packed, SIZE.most)) this.#rewrite(this.#sizeFor(packed, SIZE.shrunk))
     this.#writeHeader()
+  }
+
+  #beginCommand(): void {
+    this.#isEdited = false
+    this.#isLongWrite = false
+    this.#backup = null
   }
 
   #readCounts(sequence: Sequence, at: number): number {

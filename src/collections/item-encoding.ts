@@ -8,7 +8,7 @@
  */
 import { type ByteWriter, copyBytes, MalformedError, NO_BYTES } from '../lib/bytes.ts'
 
-const NULL_MARK = 0xfe
+export const NULL_MARK = 0xfe
 const LONG_MARK = 0xff
 const LONG_HEADER_BYTES = 5
 const DOUBLE_BYTES = 8
@@ -80,6 +80,11 @@ export function writeDouble(writer: ByteWriter, value: number): void {
   writer.u8(DOUBLE_BYTES)
   const at = writer.claim(DOUBLE_BYTES)
   writer.buffer.writeDoubleLE(value, at)
+}
+
+/** Writes a number as decimal text. */
+export function writeDecimal(writer: ByteWriter, value: number): void {
+  writer.text(String(value))
 }
 
 export function writeNull(writer: ByteWriter): void {
@@ -156,11 +161,6 @@ export class StringReader {
   bytes(): Buffer {
     this.next()
     return this.buffer.subarray(this.start, this.end)
-  }
-
-  /** Moves to the end and returns views of the remaining strings. */
-  all(): Buffer[] {
-    return Array.from({ length: this.count() }, () => this.bytes())
   }
 
   /** Reads the next string as an 8-byte double. */

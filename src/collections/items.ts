@@ -5,10 +5,11 @@ import { tryGlob } from '../lib/glob.ts'
 import { randomBelow, SeededRandom, shuffle } from '../lib/random.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import { ValueKind } from '../model/item.ts'
+import { Cost, work } from '../model/work.ts'
 import { type Call, MAX_RESULT_BYTES } from './call.ts'
 import { stringEnd } from './item-encoding.ts'
 import { scanElements } from './score-index.ts'
-import type { Sequence } from './sequence.ts'
+import { FEW_SHARE, type Sequence } from './sequence.ts'
 
 /**
  * An item can be much longer than a key, so `MATCH` may take this many more steps for each byte of
@@ -32,9 +33,8 @@ export function countItems(call: Call): null {
 }
 
 /** Returns all items, in their order. */
-export function allItems({ collection, results }: Call): null {
-  const { buffer, items } = collection
-  for (let more = items.first(); more; more = items.next()) results.raw(buffer, items.at, items.at + items.itemBytes)
+export function allItems(call: Call): null {
+  call.addItems(0, call.collection.length, false)
   return null
 }
 
@@ -91,10 +91,12 @@ export function scanItems(call: Call): ErrorCode | null {
   const cursor = args.integer()
   const count = args.integer()
   const pattern = args.hasMore ? args.bytes() : null
+  call.reserveReply(Math.min(count, items.length), false)
   let error: ErrorCode | null = null
   const visit = ({ at, itemBytes, keyStart, keyEnd }: Sequence): void => {
     if (error !== null) return
     const extraSteps = MATCH_STEPS_PER_BYTE * (keyEnd - keyStart)
+    work.spend(Cost.visit + (pattern === null ? 0 : extraSteps * Cost.byte))
     const matches = pattern === null || tryGlob(pattern, buffer, keyStart, keyEnd, false, extraSteps)
     if (matches === null) error = 'PATTERN_TOO_COSTLY'
     if (!matches) return
@@ -115,26 +117,28 @@ export function scanItems(call: Call): ErrorCode | null {
  * Returns random items. Arguments: `ItemPart` flags, a 32-bit random seed, and the number of items.
  * A negative number allows repetitions.
  */
-export function randomItems({ args, collection, results }: Call): ErrorCode | null {
+export function randomItems(call: Call): ErrorCode | null {
+  const { args, collection, results } = call
   const { buffer, items, length } = collection
   const parts = args.integer()
   const random = new SeededRandom(args.integer())
   const count = args.integer()
   if (length === 0) return null
-  const indexes =
-    count < 0
-      ? Array.from({ length: -count }, () => randomBelow(random, length))
-      : distinct(random, length, Math.min(count, length))
-  let index = 0
-  items.seek(index)
-  const positions = indexes
-    .sort((a, b) => a - b)
-    .map((next) => {
-      items.advance(next - index)
-      index = next
-      return items.at
-    })
+  const chosen = count < 0 ? -count : Math.min(count, length)
+  call.reserveReply(chosen, (parts & ItemPart.Values) !== 0)
+  work.spend(chosen * 2 * Cost.probe)
+  // The array first has the indexes of the items in ascending order, and then their positions.
+  const positions = work.integers(chosen)
+  if (count < 0 || chosen === 1) drawAny(random, length, positions)
+  else drawDistinct(random, length, positions)
+  items.first()
+  for (let i = 0, index = 0; i < chosen; i++) {
+    items.advance((positions[i] as number) - index)
+    index = positions[i] as number
+    positions[i] = items.at
+  }
   for (const at of shuffle(random, positions)) {
+    work.spend(Cost.probe)
     const keyEnd = stringEnd(buffer, at)
     results.raw(buffer, at, (parts & ItemPart.Values) === 0 ? keyEnd : stringEnd(buffer, keyEnd))
     if (results.length > MAX_RESULT_BYTES) return 'MESSAGE_TOO_LARGE'
@@ -142,15 +146,29 @@ export function randomItems({ args, collection, results }: Call): ErrorCode | nu
   return null
 }
 
+/** Fills `drawn` with random integers below `end`, in ascending order. */
+function drawAny(random: SeededRandom, end: number, drawn: Uint32Array): void {
+  for (let i = 0; i < drawn.length; i++) drawn[i] = randomBelow(random, end)
+  drawn.sort()
+}
+
 /**
- * Returns `count` different random integers below `end`, with the sampling algorithm of R. W.
- * Floyd.
+ * Like `drawAny`, without repetitions. Few integers are drawn with the algorithm of R. W. Floyd,
+ * which needs a set of them on the heap. Many are drawn by selection sampling (Knuth's algorithm
+ * S), in O(`end`).
  */
-function distinct(random: SeededRandom, end: number, count: number): number[] {
-  const chosen = new Set<number>()
-  for (let i = end - count; i < end; i++) {
-    const drawn = randomBelow(random, i + 1)
-    chosen.add(chosen.has(drawn) ? i : drawn)
+function drawDistinct(random: SeededRandom, end: number, drawn: Uint32Array): void {
+  const count = drawn.length
+  if (count > end * FEW_SHARE) {
+    work.spend(end * Cost.visit)
+    for (let next = 0, i = 0; i < count; next++) if (randomBelow(random, end - next) < count - i) drawn[i++] = next
+    return
   }
-  return [...chosen]
+  const chosen = new Set<number>()
+  for (let i = 0, last = end - count; i < count; i++, last++) {
+    const one = randomBelow(random, last + 1)
+    drawn[i] = chosen.has(one) ? last : one
+    chosen.add(drawn[i] as number)
+  }
+  drawn.sort()
 }

@@ -12,7 +12,9 @@
 import { isUtf8 } from 'node:buffer'
 import { ByteWriter } from '../lib/bytes.ts'
 import { type Entry, isCollection, ValueKind } from '../model/entry.ts'
+import type { CacheError } from '../model/errors.ts'
 import { formatStreamId } from '../model/stream-id.ts'
+import { Cost, TOO_COSTLY, work } from '../model/work.ts'
 import { Collection } from './collection.ts'
 import { StringReader } from './item-encoding.ts'
 import { Stream } from './streams/stream.ts'
@@ -22,53 +24,97 @@ import { Stream } from './streams/stream.ts'
  * size of the output buffer.
  */
 const TEXT_PER_STORED_BYTE = 1.1
+/** A long string is converted in pieces, to keep it off the heap. A multiple of 3, for base64. */
+const PIECE_BYTES = 48 * 1024
+/** The limit for the JSON of a collection, which escapes can make six times as large. */
+const MAX_JSON_BYTES = 96 * 1024 * 1024
+const QUOTE = 0x22
+const BACKSLASH = 0x5c
 
 const collection = new Collection()
 
-/** Replaces a collection in `entry` by its JSON form. Has no effect on other values. O(n). */
-export function showAsJson(entry: Entry): Entry {
+/**
+ * Replaces a collection in `entry` by its JSON form. Has no effect on other values. Returns an
+ * error if that exceeds the work budget. O(n).
+ */
+export function showAsJson(entry: Entry): CacheError | null {
   const { kind, value, valueStart, valueEnd } = entry
-  if (!isCollection(kind)) return entry
-  const { items } = collection.open(value, valueStart, valueEnd)
-  // Write the JSON into a buffer, because the text of a large collection would not fit into the
-  // JavaScript heap as one string.
+  if (!isCollection(kind)) return null
   const out = new ByteWriter(Math.ceil((valueEnd - valueStart) * TEXT_PER_STORED_BYTE))
-  const write = (part: string): void => {
-    const at = out.claim(Buffer.byteLength(part))
-    out.buffer.write(part, at)
+  collection.open(value, valueStart, valueEnd)
+  if (work.attempt(() => (kind === ValueKind.Stream ? writeEntries(out) : writeItems(out))) === TOO_COSTLY) {
+    out.recycle()
+    return TOO_COSTLY
   }
-  const add = (item: string): void => write(out.length === 1 ? item : `,${item}`)
-  write(kind === ValueKind.Hash ? '{' : '[')
-  if (kind === ValueKind.Stream) {
-    const stream = new Stream().open(collection)
-    for (let more = stream.first(); more; more = stream.next()) add(entryText(stream))
-  } else for (let more = items.first(); more; more = items.next()) add(itemText())
-  write(kind === ValueKind.Hash ? '}' : ']')
-  entry.kind = ValueKind.Json
-  return entry.setValue(out.view())
+  entry.setValue(out.view()).kind = ValueKind.Json
+  return null
 }
 
-function itemText(): string {
-  const { buffer, kind } = collection
-  const { keyStart, keyEnd, valueStart, valueEnd } = collection.items
-  switch (kind) {
-    case ValueKind.Hash:
-      return `${JSON.stringify(buffer.toString('utf8', keyStart, keyEnd))}:${text(buffer, valueStart, valueEnd)}`
-    case ValueKind.SortedSet:
-      return `{"member":${text(buffer, keyStart, keyEnd)},"score":${scoreText(buffer.readDoubleLE(valueStart))}}`
-    default:
-      return text(buffer, keyStart, keyEnd)
+function writeItems(out: ByteWriter): void {
+  const { buffer, items, kind } = collection
+  write(out, kind === ValueKind.Hash ? '{' : '[')
+  for (let more = items.first(); more; more = items.next()) {
+    const { keyStart, keyEnd, valueStart, valueEnd } = items
+    if (out.length > 1) write(out, ',')
+    if (kind === ValueKind.SortedSet) write(out, '{"member":')
+    writeText(out, buffer, keyStart, keyEnd, kind === ValueKind.Hash)
+    if (kind === ValueKind.SortedSet) write(out, `,"score":${scoreText(buffer.readDoubleLE(valueStart))}}`)
+    else if (kind === ValueKind.Hash) {
+      write(out, ':')
+      writeText(out, buffer, valueStart, valueEnd)
+    }
   }
+  write(out, kind === ValueKind.Hash ? '}' : ']')
 }
 
-function entryText({ entry }: Stream): string {
-  const fields = new StringReader(entry.fields()).all().map((word) => text(word, 0, word.length))
-  return `{"id":"${formatStreamId(entry.id)}","fields":[${fields.join()}]}`
+function writeEntries(out: ByteWriter): void {
+  const stream = new Stream().open(collection)
+  write(out, '[')
+  for (let more = stream.first(); more; more = stream.next()) {
+    write(out, `${out.length > 1 ? ',' : ''}{"id":"${formatStreamId(stream.entry.id)}","fields":[`)
+    for (const words = new StringReader(stream.entry.fields()); words.hasMore; ) {
+      writeText(out, words.buffer, words.next().start, words.end)
+      write(out, words.hasMore ? ',' : ']}')
+    }
+  }
+  write(out, ']')
 }
 
-function text(buffer: Buffer, start: number, end: number): string {
-  const bytes = buffer.subarray(start, end)
-  return isUtf8(bytes) ? JSON.stringify(bytes.toString()) : `{"$base64":"${bytes.toString('base64')}"}`
+function writeText(out: ByteWriter, buffer: Buffer, start: number, end: number, isName: boolean = false): void {
+  if (isPlain(buffer, start, end)) {
+    work.spend(Cost.probe + (end - start) * Cost.byte)
+    out.u8(QUOTE).raw(buffer, start, end).u8(QUOTE)
+    return
+  }
+  work.spend(Cost.record)
+  let bytes = buffer.subarray(start, end)
+  const isValid = isUtf8(bytes)
+  if (isName && !isValid) bytes = Buffer.from(bytes.toString())
+  const isText = isName || isValid
+  write(out, isText ? '"' : '{"$base64":"')
+  for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
+    // As latin1, the bytes of a character stay as they are, even if it spans two pieces.
+    const piece = bytes.toString(isText ? 'latin1' : 'base64', at, at + PIECE_BYTES)
+    write(out, isText ? JSON.stringify(piece).slice(1, -1) : piece)
+  }
+  write(out, isText ? '"' : '"}')
+}
+
+/** Whether the bytes are ASCII and need no escapes. */
+function isPlain(buffer: Buffer, start: number, end: number): boolean {
+  for (let at = start; at < end; at++) {
+    const byte = buffer[at] as number
+    if (byte < 0x20 || byte >= 0x80 || byte === QUOTE || byte === BACKSLASH) return false
+  }
+  return true
+}
+
+function write(out: ByteWriter, latin1: string): void {
+  if (out.length > MAX_JSON_BYTES) throw TOO_COSTLY
+  work.spend(latin1.length * Cost.byte)
+  const at = out.claim(latin1.length)
+  if (latin1.length === 1) out.buffer[at] = latin1.charCodeAt(0)
+  else out.buffer.write(latin1, at, 'latin1')
 }
 
 function scoreText(score: number): string {

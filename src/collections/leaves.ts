@@ -15,6 +15,7 @@
  */
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../lib/bytes.ts'
+import { Cost, work } from '../model/work.ts'
 import { putUint32, uint32At } from './item-encoding.ts'
 import type { UndoLog } from './undo-log.ts'
 
@@ -125,6 +126,26 @@ export class Leaves {
     this.leaves -= to - from
   }
 
+  /** Removes the empty leaves from `from` to before `to`, and returns their number. O(leaves). */
+  removeEmpty(from: number, to: number): number {
+    const { buffer } = this
+    const last = this.entryAt(this.leaves - 1)
+    this.undoLog?.save(buffer, last, this.entryAt(from - 1))
+    let removed = 0
+    for (let leaf = from; leaf < to; leaf++) {
+      const entry = this.entryAt(leaf)
+      if (uint32At(buffer, entry + ITEMS) > 0)
+        buffer.copyWithin(this.entryAt(leaf - removed), entry, entry + ENTRY_BYTES)
+      else {
+        this.#free(entry)
+        removed++
+      }
+    }
+    buffer.copyWithin(last + removed * ENTRY_BYTES, last, this.entryAt(to - 1))
+    this.leaves -= removed
+    return removed
+  }
+
   /**
    * Enlarges the block of a leaf so that `bytes` more fit. Adds at most `extraBytes` of spare space
    * as well, as far as the value has unused bytes. Other blocks may move.
@@ -166,6 +187,7 @@ export class Leaves {
     const { buffer, start, leaves } = this
     const unusedBytes = this.end - start - this.packedBytes - gapBytes
     assert(unusedBytes >= 0, 'a command adds no more to a collection than it has announced')
+    work.spend(this.content * Cost.copiedByte)
     let keptBytes = unusedBytes >>> 1
     this.undoLog?.save(buffer, start, this.end)
     buffer.fill(0, start + FREE_LISTS_AT, start + HEADER_BYTES)

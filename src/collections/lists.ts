@@ -3,12 +3,13 @@
  * decimal integers, and negative positions count from the end: -1 is the last element.
  */
 import { type CodeOf, codes, tableOf } from '../lib/codes.ts'
-import type { ErrorCode } from '../model/errors.ts'
 import { ValueKind } from '../model/item.ts'
 import { EventCode } from '../model/key-event.ts'
+import { Cost, work } from '../model/work.ts'
 import { type Call, type CollectionCommand, readRow, STRING_FRAME_BYTES, writeRow } from './call.ts'
-import { stringEnd, writeString } from './item-encoding.ts'
+import { stringBytes, writeDecimal } from './item-encoding.ts'
 import { LEAF_BYTES } from './leaves.ts'
+import { endsWithKey, type ItemTest } from './sequence.ts'
 
 export const ListCommand = codes('ListCommand', {
   /** Adds elements at the start or at the end, one after the other. `count` is the new length. */
@@ -79,51 +80,22 @@ function extend(isLeft: boolean): CollectionCommand['run'] {
   return (call) => (call.collection.length === 0 ? null : add(call))
 }
 
-function returnItem({ collection, results }: Call): void {
-  const { at, itemBytes } = collection.items
-  results.raw(collection.buffer, at, at + itemBytes)
-}
-
-function popLeft(call: Call): ErrorCode | null {
-  const { items, length } = call.collection
-  const count = Math.min(length, poppedCount(call))
-  if (count === 0) return null
-  items.first()
-  for (let i = 0; i < count; i++, items.next()) returnItem(call)
-  if (call.isTooLongToPop(count * STRING_FRAME_BYTES)) return 'MESSAGE_TOO_LARGE'
-  items.first()
-  return removeItems(call, count)
-}
-
-function popRight(call: Call): ErrorCode | null {
-  const { items, length } = call.collection
-  const count = Math.min(length, poppedCount(call))
-  if (count === 0) return null
-  if (count === 1) {
-    items.last()
-    returnItem(call)
-    return call.isTooLongToPop(STRING_FRAME_BYTES) ? 'MESSAGE_TOO_LARGE' : removeItems(call, 1)
+function pop(isLeft: boolean): CollectionCommand['run'] {
+  return (call) => {
+    const { collection } = call
+    const { items, length } = collection
+    const count = Math.min(length, call.args.hasMore ? call.args.integer() : 1)
+    if (count === 0) return null
+    const from = isLeft ? 0 : length - count
+    if (count > 1) call.addItems(from, from + count, !isLeft)
+    items.seek(from)
+    if (count === 1) call.add(collection.buffer, items.keyStart, items.keyEnd)
+    if (call.isTooLongToPop(count * STRING_FRAME_BYTES)) return 'MESSAGE_TOO_LARGE'
+    collection.edit(0, 0)
+    items.remove(count)
+    call.changed = true
+    return null
   }
-  items.seek(length - count)
-  const positions: number[] = []
-  for (let i = 0; i < count; i++, items.next()) positions.push(items.at)
-  const { buffer } = call.collection
-  for (const at of positions.reverse()) call.results.raw(buffer, at, stringEnd(buffer, at))
-  if (call.isTooLongToPop(count * STRING_FRAME_BYTES)) return 'MESSAGE_TOO_LARGE'
-  items.seek(length - count)
-  return removeItems(call, count)
-}
-
-function poppedCount({ args }: Call): number {
-  return args.hasMore ? args.integer() : 1
-}
-
-/** Removes `count` elements from the list, starting at the cursor. */
-function removeItems(call: Call, count: number): null {
-  call.collection.edit(0, 0)
-  call.collection.items.remove(count)
-  call.changed = true
-  return null
 }
 
 /**
@@ -139,10 +111,8 @@ function rangeOf({ args, collection: { length } }: Call): [start: number, count:
 }
 
 function range(call: Call): null {
-  const { items } = call.collection
   const [start, count] = rangeOf(call)
-  if (count > 0) items.seek(start)
-  for (let i = 0; i < count; i++, items.next()) returnItem(call)
+  call.addItems(start, start + count, false)
   return null
 }
 
@@ -176,16 +146,43 @@ function set(call: Call): 'KEY_NOT_FOUND' | 'INDEX_OUT_OF_RANGE' | null {
   return null
 }
 
+/** Reads an element from the arguments. Returns a test for the items that are equal to it. */
+function matcherOf({ args, collection }: Call): ItemTest {
+  const { buffer, start, end } = args.next()
+  const bytes = stringBytes(end - start)
+  return (at, itemEnd) => itemEnd - at === bytes && endsWithKey(collection.buffer, itemEnd, buffer, start, end)
+}
+
+/**
+ * Searches `examined` elements from one end of the list. Calls `found` with the index of each
+ * match, until it returns false.
+ */
+function search(
+  { collection: { items, length } }: Call,
+  matches: ItemTest,
+  isBackwards: boolean,
+  examined: number,
+  found: (index: number) => boolean,
+): void {
+  const from = isBackwards ? length - examined : 0
+  let count = 0
+  items.visit(from, from + examined, isBackwards, (at, end) => {
+    count++
+    return !matches(at, end) || found(isBackwards ? length - count : count - 1)
+  })
+}
+
 function insert(call: Call): null {
   const { args, collection } = call
   const { items } = collection
   const { buffer } = args
   const isBefore = ((buffer[args.next().start] as number) | LOWER_CASE) === LETTER_B
-  const { start, end } = args.next()
-  let more = items.first()
-  while (more && !items.hasKey(buffer, start, end)) more = items.next()
-  if (!more) return null
-  const index = items.index + (isBefore ? 0 : 1)
+  let index = -1
+  search(call, matcherOf(call), false, items.length, (pivot) => {
+    index = pivot + (isBefore ? 0 : 1)
+    return false
+  })
+  if (index < 0) return null
   const item = args.next()
   collection.edit(1, item.end - item.at)
   items.seek(index)
@@ -197,44 +194,41 @@ function insert(call: Call): null {
 
 function remove(call: Call): null {
   const { args, collection } = call
-  const { items } = collection
+  const { items, length } = collection
   const most = args.integer()
-  const { buffer, start, end } = args.next()
-  let skipped = 0
-  if (most < 0) {
-    for (let more = items.first(); more; more = items.next()) if (items.hasKey(buffer, start, end)) skipped++
-    skipped = Math.max(0, skipped + most)
-  }
-  for (let more = items.first(); more && (most <= 0 || call.count < most); ) {
-    if (!items.hasKey(buffer, start, end) || skipped-- > 0) {
-      more = items.next()
-      continue
-    }
-    collection.edit(0, 0)
-    more = items.remove()
-    call.count++
-  }
-  call.changed = call.count > 0
+  const limit = Math.min(Math.abs(most) || length, length)
+  const isBackwards = most < 0 && limit < length
+  const matches = matcherOf(call)
+  let first = -1
+  let left = isBackwards ? limit : 1
+  search(call, matches, isBackwards, length, (index) => {
+    first = index
+    return --left > 0
+  })
+  if (first < 0) return null
+  // Passing over a whole leaf takes about as long as other commands need for one item.
+  if (limit > 1) collection.expectItems((length - first) / LEAF_BYTES)
+  collection.edit(0, 0)
+  items.seek(first)
+  if (limit === 1) items.remove()
+  call.count = limit === 1 ? 1 : items.removeWhere(limit, matches)
+  call.changed = true
   return null
 }
 
 function positions(call: Call): null {
-  const { args, collection } = call
-  const { items, length } = collection
-  const { buffer, start, end } = args.next()
+  const { args, collection, results } = call
+  const { length } = collection
+  const matches = matcherOf(call)
   const occurrence = args.integer()
-  const most = args.integer() || length
-  const examined = Math.min(length, args.integer() || length)
-  const isBackwards = occurrence < 0
-  const skipped = Math.abs(occurrence) - 1
-  const first = isBackwards ? length - examined : 0
-  const found: number[] = []
-  items.seek(first)
-  for (let i = first; i < first + examined && (isBackwards || found.length < skipped + most); i++, items.next()) {
-    if (items.hasKey(buffer, start, end)) found.push(i)
-  }
-  if (isBackwards) found.reverse()
-  for (const position of found.slice(skipped, skipped + most)) writeString(call.results, Buffer.from(String(position)))
+  let skipped = Math.abs(occurrence) - 1
+  let left = args.integer() || length
+  search(call, matches, occurrence < 0, Math.min(length, args.integer() || length), (index) => {
+    if (skipped-- > 0) return true
+    work.reserve(Cost.reply)
+    writeDecimal(results, index)
+    return --left > 0
+  })
   return null
 }
 
@@ -243,8 +237,8 @@ export const LIST_COMMANDS = tableOf(ListCommand, {
   PushRight: writeRow(ValueKind.List, EventCode.ListPushRight, push(false)),
   ExtendLeft: writeRow(ValueKind.List, EventCode.ListPushLeft, extend(true)),
   ExtendRight: writeRow(ValueKind.List, EventCode.ListPushRight, extend(false)),
-  PopLeft: writeRow(ValueKind.List, EventCode.ListPopLeft, popLeft),
-  PopRight: writeRow(ValueKind.List, EventCode.ListPopRight, popRight),
+  PopLeft: writeRow(ValueKind.List, EventCode.ListPopLeft, pop(true)),
+  PopRight: writeRow(ValueKind.List, EventCode.ListPopRight, pop(false)),
   Length: readRow(ValueKind.List, (call) => {
     call.count = call.collection.length
     return null

@@ -12,8 +12,9 @@ import { EventCode } from '../model/key-event.ts'
 import { giveAway } from '../model/own-buffer.ts'
 import { isPatch, isValidPatch, patchedLength } from '../model/patch.ts'
 import { compareVersions } from '../model/version.ts'
+import { Cost, TOO_COSTLY, work } from '../model/work.ts'
 import { Call, type CollectionCommand } from './call.ts'
-import { type Collection, NoRoomError } from './collection.ts'
+import { LONG_WRITE_ITEMS, NoRoomError } from './collection.ts'
 import { HASH_COMMANDS, type HashCommand } from './hashes.ts'
 import { LIST_COMMANDS, type ListCommand } from './lists.ts'
 import { SET_COMMANDS, type SetCommand } from './sets.ts'
@@ -60,15 +61,30 @@ export class CommandRunner extends Call {
     this.changed = false
     this.event = row.event ?? EventCode.PlainSet
     this.effect = null
+    work.begin()
+    if (this.isRepeated) work.commit()
     try {
+      if (end - start > LONG_WRITE_ITEMS) {
+        const count = this.args.count()
+        work.reserve(count * Cost.argument)
+        this.collection.expectItems(count)
+      }
       const error = row.run(this)
-      if (this.changed) this.collection.finish()
+      if (this.changed) {
+        work.commit()
+        this.collection.finish()
+      }
       if (found !== null && this.collection.hasOwnBuffer) giveAway(this.collection.buffer)
       return error
     } catch (error) {
       if (error instanceof MalformedError) return 'INTERNAL'
       if (error instanceof NoRoomError) return error.code
-      throw error
+      if (error !== TOO_COSTLY) throw error
+      this.collection.undo()
+      this.changed = false
+      return TOO_COSTLY.code
+    } finally {
+      work.end()
     }
   }
 
@@ -101,17 +117,4 @@ export class CommandRunner extends Call {
     delta.growthBytes = growthBytes
     return error === null && this.changed
   }
-}
-
-const creator = new CommandRunner()
-
-/**
- * Executes a command with encoded arguments on an empty collection, and returns the collection. It
- * is valid until the next call. Throws `MalformedError` if the command fails.
- */
-export function createCollection(code: CommandCode, strings: Buffer): Collection {
-  const command = Buffer.concat([Buffer.of(code), strings])
-  const error = creator.run(command, 0, command.length, null)
-  if (error !== null) throw new MalformedError(error)
-  return creator.collection
 }

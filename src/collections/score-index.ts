@@ -9,7 +9,7 @@
  */
 import { ByteWriter, compareBytes, copyBytes } from '../lib/bytes.ts'
 import { contentStart, doubleAt, putUint32, stringEnd, writeDouble, writeString } from './item-encoding.ts'
-import { hashOf, type Sequence } from './sequence.ts'
+import { FEW_SHARE, hashOf, isBefore, type Sequence } from './sequence.ts'
 
 /**
  * In the score index, an element of this length or more is replaced by an abbreviation of this
@@ -83,12 +83,18 @@ export function seekFound(set: SortedSet, element: Buffer, start: number, end: n
     set.items.seekInOrder(doubleAt(set.buffer, set.scores.keyEnd), element, start, end)
 }
 
-export function addToIndex({ scores }: SortedSet, element: Buffer, start: number, end: number, score: number): void {
+/** Encodes the item of the index for an element. The writer is reused by the next call. */
+export function indexItemOf(element: Buffer, start: number, end: number, score: number): ByteWriter {
   item.reset()
   if (end - start < KEY_BYTES) writeString(item, element, start, end)
   else writeString(item, abbreviate(element, start, end))
   writeDouble(item, score)
-  scores.add(item.buffer, 0, item.length)
+  return item
+}
+
+export function addToIndex({ scores }: SortedSet, element: Buffer, start: number, end: number, score: number): void {
+  const { buffer, length } = indexItemOf(element, start, end, score)
+  scores.add(buffer, 0, length)
 }
 
 /** Adds each element in `items`, a buffer of encoded elements and scores, to the score index. */
@@ -100,8 +106,37 @@ export function indexElements(set: SortedSet, items: Buffer): void {
   }
 }
 
-/** Removes an element from the score index. The element is the one at the cursor of `items`. */
-export function removeFromIndex({ buffer, items, scores }: SortedSet): void {
+/** Removes the elements with a rank in `[from, to)` from the score index. */
+export function removeFromIndex(set: SortedSet, from: number, to: number): void {
+  const { buffer, items, scores } = set
+  const isFew = to - from <= items.length * FEW_SHARE
+  items.seek(to - 1)
+  const last = items.at
+  items.seek(from)
+  const first = items.at
+  for (let left = to - from; left > 0; left--, items.next()) {
+    if (!isFew && items.keyEnd - items.keyStart < KEY_BYTES) continue
+    seekInIndex(set)
+    if (isFew) scores.remove()
+    // An abbreviation does not tell whether its element is in the range, so mark it for the pass.
+    else buffer.writeDoubleLE(Number.NaN, scores.valueStart)
+  }
+  if (isFew) return
+  scores.first()
+  scores.removeWhere(to - from, (at) => {
+    const keyEnd = stringEnd(buffer, at)
+    if (keyEnd - at > KEY_BYTES) return Number.isNaN(doubleAt(buffer, keyEnd))
+    return !precedes(buffer, at, first) && !precedes(buffer, last, at)
+  })
+}
+
+function precedes(buffer: Buffer, one: number, other: number): boolean {
+  const keyEnd = stringEnd(buffer, other)
+  return isBefore(buffer, one, doubleAt(buffer, keyEnd), buffer, contentStart(buffer, other), keyEnd)
+}
+
+/** Moves the cursor of the index to the element at the cursor of `items`. */
+function seekInIndex({ buffer, items, scores }: SortedSet): void {
   const { keyStart, keyEnd } = items
   if (keyEnd - keyStart < KEY_BYTES) scores.find(buffer, keyStart, keyEnd)
   else {
@@ -109,7 +144,6 @@ export function removeFromIndex({ buffer, items, scores }: SortedSet): void {
     scores.find(key, 0, KEY_BYTES)
     while (doubleAt(buffer, scores.keyEnd) !== doubleAt(buffer, keyEnd)) scores.findNext(key, 0, KEY_BYTES)
   }
-  scores.remove()
 }
 
 /**

@@ -14,6 +14,7 @@
  * to `Collection.buffer`. An added item invalidates the cursor of the collection's other sequence.
  */
 import { ByteWriter, compareBytes, copyBytes } from '../lib/bytes.ts'
+import { Cost, work } from '../model/work.ts'
 import { contentStart, doubleAt, putUint32, stringBytes, stringEnd, uint32At } from './item-encoding.ts'
 import { AT, CAPACITY, ENTRY_BYTES, HASH, ITEMS, LEAF_BYTES, LENGTH, type Leaves, restOfClass } from './leaves.ts'
 
@@ -27,6 +28,10 @@ const MERGED_BYTES = 768
  * binary search takes over.
  */
 const ESTIMATED_STEPS = 8
+/** From this length on, native code compares two keys faster than a loop. */
+const LONG_KEY_BYTES = 256
+/** Up to this share of the items, handling each by itself is faster than one pass over all. */
+export const FEW_SHARE: number = 1 / 32
 
 /** The parts of a `Collection` that a sequence needs: the value that holds its leaves. */
 interface Memory extends Leaves {
@@ -38,6 +43,11 @@ interface Memory extends Leaves {
 /** Scratch space for `#splitByHash`. */
 const hashes: number[] = []
 const movedItems = ByteWriter.scratch()
+/** Scratch space for `visit`. */
+const starts: number[] = []
+
+/** Gets the start and the end of an encoded item in `Collection.buffer`. */
+export type ItemTest = (at: number, end: number) => boolean
 
 export class Sequence {
   readonly #collection: Memory
@@ -90,6 +100,14 @@ export class Sequence {
     }
     for (let entry = this.#entryAt(0); entry > end; entry -= ENTRY_BYTES) index += uint32At(buffer, entry + ITEMS)
     return index
+  }
+
+  /** Returns the number of items by which `move` advances the cursor. O(leaves in between). */
+  countUntil(move: () => void): number {
+    let leaf = this.#leaf
+    let count = -this.#rank
+    for (move(); leaf < this.#leaf; leaf++) count += this.#itemsOf(leaf)
+    return count + this.#rank
   }
 
   /** The encoded size of the item at the cursor. */
@@ -154,11 +172,62 @@ export class Sequence {
       for (let entry = this.#entryAt(this.#leaf - 1); before > index; this.#leaf--, entry += ENTRY_BYTES)
         before -= uint32At(buffer, entry + ITEMS)
     }
-    return this.advance(index - before)
+    return this.#enterAfter(index - before)
   }
 
   /** Moves the cursor forward by `items`. If it reaches the end, returns false. O(leaves). */
   advance(items: number): boolean {
+    if (this.#rank + items >= this.#itemsOf(this.#leaf)) return this.#enterAfter(items)
+    this.at = this.#endOf(items)
+    this.#rank += items
+    return this.#read()
+  }
+
+  /**
+   * Calls `visitor` for the items with an index in `[from, to)`, until it returns false. The
+   * visitor must not use the cursor, which is invalid afterwards.
+   */
+  visit(from: number, to: number, isReversed: boolean, visitor: ItemTest): void {
+    if (from >= to) return
+    const { buffer } = this.#collection
+    this.seek(isReversed ? to - 1 : from)
+    let end = this.#next
+    for (let left = to - from; ; end = this.#leafEnd) {
+      work.spend(Math.min(left, this.#itemsOf(this.#leaf)) * Cost.visit)
+      if (isReversed) {
+        let count = 0
+        for (let at = this.#leafStart; at < end; at = this.itemEnd(buffer, at)) starts[count++] = at
+        for (; count > 0; end = starts[count] as number)
+          if (!visitor(starts[--count] as number, end) || --left === 0) return
+      } else {
+        for (let { at } = this; at < this.#leafEnd; at = end) {
+          end = this.itemEnd(buffer, at)
+          if (!visitor(at, end) || --left === 0) return
+        }
+      }
+      this.#enter(this.#leaf + (isReversed ? -1 : 1))
+    }
+  }
+
+  /** Appends the `count` items from the index `from` on to `writer`. Invalidates the cursor. */
+  copyTo(writer: ByteWriter, from: number, count: number): void {
+    this.seek(from)
+    for (let left = count; left > 0; ) {
+      const inLeaf = this.#itemsOf(this.#leaf) - this.#rank
+      writer.raw(this.#collection.buffer, this.at, left < inLeaf ? this.#endOf(left) : this.#leafEnd)
+      left -= inLeaf
+      if (left > 0) this.#enter(this.#leaf + 1)
+    }
+  }
+
+  /** Returns the end of the encoded item at `buffer[at]`. */
+  itemEnd(buffer: Buffer, at: number): number {
+    const keyEnd = stringEnd(buffer, at)
+    return this.hasValues ? stringEnd(buffer, keyEnd) : keyEnd
+  }
+
+  /** Like `advance`, but needs only the leaf and the rank of the cursor. */
+  #enterAfter(items: number): boolean {
     let left = this.#rank + items
     let leaf = this.#leaf
     const { buffer } = this.#collection
@@ -179,6 +248,7 @@ export class Sequence {
    * returns false. O(log leaves + items of a leaf).
    */
   seekFirst(isBefore: () => boolean): boolean {
+    work.spend(Cost.key)
     let low = 0
     for (let high = this.#leaves - 1; low < high; ) {
       const middle = (low + high + 1) >>> 1
@@ -203,6 +273,7 @@ export class Sequence {
   seekInOrder(value: number, key: Buffer, start: number, end: number): boolean {
     const collection = this.#collection
     const { buffer } = collection
+    work.spend(Cost.key)
     let low = 0
     for (let high = this.#leaves - 1; low < high; ) {
       const middle = (low + high + 1) >>> 1
@@ -226,7 +297,9 @@ export class Sequence {
    */
   find(key: Buffer, start: number, end: number): boolean {
     this.#enter(this.#collection.isLarge ? this.#leafFor(hashOf(key, start, end)) : 0)
-    return this.#search(key, start, end)
+    const isFound = this.#search(key, start, end)
+    work.spend(Cost.change + (end - start) * Cost.byte + this.#rank * Cost.skip)
+    return isFound
   }
 
   /** Moves the cursor to the next item with the same key, after a successful `find`. */
@@ -239,22 +312,23 @@ export class Sequence {
   /** Searches for a key from the cursor to the end of its leaf. */
   #search(key: Buffer, start: number, end: number): boolean {
     const { buffer } = this.#collection
-    const bytes = stringBytes(end - start)
-    let { at } = this
+    const length = end - start
+    const bytes = stringBytes(length)
+    const prefix = bytes === length + 1 ? length : -1
+    const lastByte = length > 0 ? (key[end - 1] as number) : 0
+    // `| 0` makes the positions integers for the compiler, which reads them as doubles.
+    const leafEnd = this.#leafEnd | 0
+    const { hasValues } = this
     // For speed, the loop uses local variables and updates the cursor only when it ends.
-    for (let rank = this.#rank; at < this.#leafEnd; rank++) {
-      const keyEnd = stringEnd(buffer, at)
-      if (keyEnd - at === bytes) {
-        // Compare from the last byte, because keys often have a common prefix.
-        let same = end
-        for (const distance = keyEnd - end; same > start && buffer[same - 1 + distance] === key[same - 1]; ) same--
-        if (same === start) {
-          this.at = at
-          this.#rank = rank
-          return this.#read()
-        }
+    for (let at = this.at | 0, rank = this.#rank; at < leafEnd; rank++) {
+      // Most keys are equally long. With this branch, the processor need not wait for each length.
+      const keyEnd = buffer[at] === prefix ? at + bytes : stringEnd(buffer, at)
+      if (buffer[keyEnd - 1] === lastByte && keyEnd - at === bytes && endsWithKey(buffer, keyEnd, key, start, end)) {
+        this.at = at
+        this.#rank = rank
+        return this.#read()
       }
-      at = this.hasValues ? stringEnd(buffer, keyEnd) : keyEnd
+      at = hasValues ? stringEnd(buffer, keyEnd) : keyEnd
     }
     this.at = this.#leafEnd
     this.#rank = this.#itemsOf(this.#leaf)
@@ -263,13 +337,8 @@ export class Sequence {
 
   /** Whether the item at the cursor has this key. */
   hasKey(key: Buffer, start: number, end: number): boolean {
-    const { buffer } = this.#collection
-    const { keyStart } = this
-    const length = end - start
-    if (this.keyEnd - keyStart !== length) return false
-    // Compare from the last byte, because keys often have a common prefix.
-    for (let i = length - 1; i >= 0; i--) if (buffer[keyStart + i] !== key[start + i]) return false
-    return true
+    const { keyStart, keyEnd } = this
+    return keyEnd - keyStart === end - start && endsWithKey(this.#collection.buffer, keyEnd, key, start, end)
   }
 
   /**
@@ -352,13 +421,58 @@ export class Sequence {
   }
 
   /**
+   * Removes the first `limit` items from the cursor on that pass `test`, and returns their number.
+   * Invalidates the cursor. O(leaves + tested items), whereas `remove` moves the directory for each
+   * leaf that becomes empty.
+   */
+  removeWhere(limit: number, test: ItemTest): number {
+    const collection = this.#collection
+    const { buffer } = collection
+    const first = this.#leaf
+    let removed = 0
+    let hasEmptyLeaf = false
+    for (; ; this.#enter(this.#leaf + 1)) {
+      work.spend(this.#itemsOf(this.#leaf) * Cost.visit)
+      const before = removed
+      let { at } = this
+      let keptEnd = at
+      for (let end = at; at < this.#leafEnd && removed < limit; at = end) {
+        end = this.itemEnd(buffer, at)
+        if (test(at, end)) removed++
+        else {
+          if (keptEnd < at) copyBytes(buffer, at, end, buffer, keptEnd)
+          keptEnd += end - at
+        }
+      }
+      buffer.copyWithin(keptEnd, at, this.#leafEnd)
+      this.#changeLength(keptEnd - at, before - removed)
+      hasEmptyLeaf ||= this.#leafEnd === this.#leafStart
+      if (removed === limit || this.#leaf + 1 === this.#leaves) break
+    }
+    if (hasEmptyLeaf && collection.isLarge) {
+      // An empty sequence keeps one leaf.
+      const end = this.#leaf + (this.total === 0 ? 0 : 1)
+      this.leaves -= collection.removeEmpty(this.#firstLeaf + first, this.#firstLeaf + end)
+      putUint32(buffer, this.#entryAt(0) + HASH, 0)
+    }
+    return removed
+  }
+
+  /**
    * Appends encoded items to a value that is being built. The items are added to the last leaf if
-   * the result stays within `MERGED_BYTES`. Otherwise they become a new leaf, with `hash` as its
+   * the result stays within `maxBytes`. Otherwise they become a new leaf, with `hash` as its
    * lowest hash.
    */
-  appendLeaf(source: Buffer, start: number, end: number, items: number, hash: number): void {
+  appendLeaf(
+    source: Buffer,
+    start: number,
+    end: number,
+    items: number,
+    hash: number,
+    maxBytes: number = MERGED_BYTES,
+  ): void {
     const collection = this.#collection
-    if (this.leaves === 0 || this.#leafEnd - this.#leafStart + end - start > MERGED_BYTES) {
+    if (this.leaves === 0 || this.#leafEnd - this.#leafStart + end - start > maxBytes) {
       collection.append(hash)
       this.#enter(this.leaves++)
     }
@@ -621,6 +735,7 @@ export class Sequence {
    * leaf.
    */
   #split(bytes: number, items: number, hash: number): void {
+    work.spend(this.leaves * Cost.byte)
     this.#collection.split(this.#firstLeaf + this.#leaf, bytes, items, hash)
     this.leaves++
   }
@@ -669,6 +784,7 @@ export class Sequence {
 
   #removeLeaves(from: number, to: number): void {
     const collection = this.#collection
+    work.spend(this.leaves * Cost.byte)
     collection.remove(this.#firstLeaf + from, this.#firstLeaf + to)
     this.leaves -= to - from
     // If the first leaf was removed, set the lowest hash of the new first leaf to 0, so that every
@@ -685,11 +801,19 @@ export class Sequence {
   }
 }
 
+/** Whether the bytes before `buffer[keyEnd]` are `key[start, end)`. */
+export function endsWithKey(buffer: Buffer, keyEnd: number, key: Buffer, start: number, end: number): boolean {
+  if (end - start >= LONG_KEY_BYTES) return buffer.compare(key, start, end, keyEnd - end + start, keyEnd) === 0
+  // Compare from the last byte, because keys often have a common prefix.
+  for (let at = end - 1; at >= start; at--) if (buffer[keyEnd - end + at] !== key[at]) return false
+  return true
+}
+
 /**
  * Whether the sorted set item at `at` sorts before the score `value` with the element `key`: it has
  * a lower score, or the same score and a lower element.
  */
-function isBefore(buffer: Buffer, at: number, value: number, key: Buffer, start: number, end: number): boolean {
+export function isBefore(buffer: Buffer, at: number, value: number, key: Buffer, start: number, end: number): boolean {
   const keyEnd = stringEnd(buffer, at)
   const other = doubleAt(buffer, keyEnd)
   return (

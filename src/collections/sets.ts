@@ -70,6 +70,7 @@ function popElements(call: Call): ErrorCode | null {
   if (call.isTooLongToPop(frameBytes)) return 'MESSAGE_TOO_LARGE'
   const effect = Buffer.concat([Buffer.of(SetCommand.Remove), popped])
   call.args.over(effect, 1, effect.length)
+  call.collection.expectItems(frameBytes / STRING_FRAME_BYTES)
   call.effect = effect
   return removeItems(call)
 }

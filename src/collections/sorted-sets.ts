@@ -13,7 +13,7 @@ import type { ErrorCode } from '../model/errors.ts'
 import { ValueKind } from '../model/item.ts'
 import { EventCode } from '../model/key-event.ts'
 import { type Call, readRow, writeRow } from './call.ts'
-import { doubleAt, stringEnd, writeDouble } from './item-encoding.ts'
+import { doubleAt, writeDouble } from './item-encoding.ts'
 import { randomItems, scanItems } from './items.ts'
 import { addToIndex, findElement, removeFromIndex, seekFound } from './score-index.ts'
 
@@ -62,10 +62,7 @@ export const AddOption = flags('AddOption', {
   Increment: 16,
   /** The returned count includes elements whose score has changed (the option CH of ZADD). */
   CountChanges: 32,
-  /**
-   * The caller guarantees that the elements are new, sorted, and above all existing ones, so they
-   * are simply appended.
-   */
+  /** Has no effect. Version 0.3.0 set it to build a sorted set, and never sent it. */
   InOrder: 64,
 })
 
@@ -106,8 +103,7 @@ function addElements(call: Call): ErrorCode | null {
   while (args.hasMore) {
     const { at, start, end } = args.next()
     let score = args.double()
-    const isAppended = (options & AddOption.InOrder) !== 0
-    const exists = !isAppended && findElement(collection, buffer, start, end)
+    const exists = findElement(collection, buffer, start, end)
     const former = exists ? doubleAt(collection.buffer, scores.keyEnd) : 0
     if ((options & AddOption.Increment) !== 0) {
       if (exists && (options & AddOption.IfNew) === 0) score += former
@@ -125,8 +121,7 @@ function addElements(call: Call): ErrorCode | null {
       if (collection.isLarge) collection.buffer.writeDoubleLE(score, scores.valueStart)
       items.remove()
     }
-    if (isAppended) items.end()
-    else items.seekInOrder(score, buffer, start, end)
+    items.seekInOrder(score, buffer, start, end)
     items.insert(item.buffer, 0, item.length)
     if (collection.isLarge && !exists) addToIndex(collection, buffer, start, end, score)
     if (!exists || (options & AddOption.CountChanges) !== 0) call.count++
@@ -299,16 +294,7 @@ function getRange(call: Call): null {
 }
 
 function returnRange(call: Call, { options, from, to }: Range): void {
-  const { collection, results } = call
-  const { buffer, items } = collection
-  const positions: number[] = []
-  items.seek(from)
-  for (let left = to - from; left > 0; left--, items.next()) positions.push(items.at)
-  if ((options & RangeOption.Reversed) !== 0) positions.reverse()
-  for (const at of positions) {
-    const elementEnd = stringEnd(buffer, at)
-    results.raw(buffer, at, (options & RangeOption.WithScores) === 0 ? elementEnd : stringEnd(buffer, elementEnd))
-  }
+  call.addItems(from, to, (options & RangeOption.Reversed) !== 0, (options & RangeOption.WithScores) !== 0)
   call.count = to - from
 }
 
@@ -318,11 +304,9 @@ function removeRange({ collection }: Call, { from, to }: Range): void {
     collection.create(ValueKind.SortedSet)
     return
   }
+  collection.expectItems(to - from)
   collection.edit(0, 0)
-  if (collection.isLarge) {
-    items.seek(from)
-    for (let left = to - from; left > 0; left--, items.next()) removeFromIndex(collection)
-  }
+  if (collection.isLarge) removeFromIndex(collection, from, to)
   items.seek(from)
   items.remove(to - from)
 }

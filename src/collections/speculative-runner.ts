@@ -7,6 +7,7 @@ import { NO_BYTES } from '../lib/bytes.ts'
 import { Entry } from '../model/entry.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import type { EventCode } from '../model/key-event.ts'
+import { work } from '../model/work.ts'
 import { MAX_COLLECTION_BYTES } from './collection.ts'
 import { HashCommand } from './hashes.ts'
 import { stringEnd } from './item-encoding.ts'
@@ -52,7 +53,11 @@ export class SpeculativeRunner extends CommandRunner {
     let resultBytes = 0
     this.#current.setValue(found.value, found.valueStart, found.valueEnd).kind = found.kind
     try {
-      for (const command of earlier) this.#try(command, undoLog, Number.POSITIVE_INFINITY)
+      work.run(() => {
+        // These commands have succeeded before, and must not be refused now.
+        work.commit()
+        for (const command of earlier) this.#try(command, undoLog, Number.POSITIVE_INFINITY)
+      })
       for (const command of commands) {
         const error = this.#try(command, undoLog, maxValueBytes)
         const { count, event, effect } = this

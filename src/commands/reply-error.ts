@@ -1,6 +1,7 @@
 /**
  * ReplyError: a command failed with this error reply. The message includes the code, such as `ERR`.
  */
+import { MAX_WORK_NS, TOO_COSTLY } from '../model/work.ts'
 export class ReplyError extends Error {
   /**
    * The encoding in which the message is sent. It is `latin1` if the message quotes the client's
@@ -28,4 +29,12 @@ export function wrongNumberOfArguments(name: string): string {
 
 export function invalidExpireTime(name: string): string {
   return `ERR invalid expire time in '${name}' command`
+}
+
+/**
+ * Refuses a command by the estimated time for its arguments. For work that the work budget cannot
+ * stop, because it precedes the command or cannot be undone.
+ */
+export function checkWork(ns: number): void {
+  if (ns > MAX_WORK_NS) throw new ReplyError(`ERR ${TOO_COSTLY.message}`)
 }

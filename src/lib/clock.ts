@@ -108,3 +108,9 @@ export class SystemClock implements Clock {
     setImmediate(fn)
   }
 }
+
+/** The CPU time that this thread has used. A call takes about a microsecond. */
+export function threadCpuNs(): number {
+  const { user, system } = process.threadCpuUsage()
+  return 1000 * (user + system)
+}

@@ -17,11 +17,11 @@ export function randomBelow(random: Random, below: number): number {
 }
 
 /** Shuffles an array in place (Fisher-Yates), and returns it. */
-export function shuffle<T>(random: Random, items: T[]): T[] {
+export function shuffle<T extends { [i: number]: unknown; readonly length: number }>(random: Random, items: T): T {
   for (let i = items.length - 1; i > 0; i--) {
     const j = randomBelow(random, i + 1)
-    const swapped = items[i] as T
-    items[i] = items[j] as T
+    const swapped = items[i]
+    items[i] = items[j]
     items[j] = swapped
   }
   return items

@@ -143,6 +143,13 @@ export const ERRORS = {
     'no',
     'The pattern needs too many comparisons for a long key or item. Use a simpler pattern.',
   ),
+  COMMAND_TOO_COSTLY: row(
+    413,
+    'ERR',
+    GRPC_RESOURCE_EXHAUSTED,
+    'no',
+    'The command is over the limit for its work: 0.8 s of CPU time and 128 MiB. Use fewer keys or items at a time, a range, or a scan.',
+  ),
   BODY_TOO_LARGE: row(413, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'The request body is larger than `maxBodyBytes`.'),
   MEDIA_TYPE_UNSUPPORTED: row(415, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'The body must not have a content encoding.'),
   REQUEST_TIMEOUT: row(
@@ -201,14 +208,14 @@ export const ERRORS = {
     'ERR',
     GRPC_RESOURCE_EXHAUSTED,
     'no',
-    'The transaction or the response is too large for one message.',
+    'The transaction or the response is too large for one message (48 to 64 MiB). Use fewer keys or items at a time.',
   ),
   RESPONSE_TOO_LARGE: row(
     413,
     'ERR',
     GRPC_RESOURCE_EXHAUSTED,
     'no',
-    'The response would be over its limit, so the request was not executed.',
+    'The response would be over its limit, so the request was not executed. The limit is 63 MiB, and less in a script. Use fewer keys or items at a time.',
   ),
   PARTITIONED: row(
     503,
@@ -237,6 +244,13 @@ export const ERRORS = {
     GRPC_UNAVAILABLE,
     'no',
     'Too many requests are waiting for a primary. The request was not executed.',
+  ),
+  BACKLOG_FULL: row(
+    503,
+    'TRYAGAIN',
+    GRPC_UNAVAILABLE,
+    'no',
+    'The value does not fit into the 64 MiB that may wait for a replica. Try again, and outside a transaction with other large values.',
   ),
   INTERNAL: row(500, 'ERR', GRPC_INTERNAL, 'maybe', 'Internal error. The server log has the cause.'),
 } as const satisfies Record<string, ErrorRow>

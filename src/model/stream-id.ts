@@ -15,5 +15,10 @@ export function streamId(ms: bigint, sequence: bigint): Buffer {
 
 /** The ID at `bytes[at]` as clients see it: `1700000000000-0`. */
 export function formatStreamId(bytes: Buffer, at: number = 0): string {
-  return `${bytes.readBigUInt64BE(at)}-${bytes.readBigUInt64BE(at + 8)}`
+  return `${partAt(bytes, at)}-${partAt(bytes, at + 8)}`
+}
+
+/** A `bigint` is slow, and needed only for a part with more than 48 bits. */
+function partAt(bytes: Buffer, at: number): number | bigint {
+  return bytes[at] === 0 && bytes[at + 1] === 0 ? bytes.readUIntBE(at + 2, 6) : bytes.readBigUInt64BE(at)
 }

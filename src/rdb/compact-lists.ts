@@ -6,7 +6,7 @@
  */
 import { ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
 
-type Each = (bytes: Buffer, start: number, end: number) => void
+export type Each = (bytes: Buffer, start: number, end: number) => void
 
 const END = 0xff
 const LISTPACK_HEADER_BYTES = 6
@@ -30,22 +30,57 @@ function eachString(each: Each, reader: ByteReader, length: number): void {
 }
 
 export function readListpack(bytes: Buffer, each: Each): void {
-  const reader = new ByteReader(bytes)
-  reader.skip(LISTPACK_HEADER_BYTES)
-  for (let first = reader.u8(); first !== END; first = reader.u8()) {
-    const start = reader.at - 1
-    if (first < 0x80) eachInteger(each, first)
-    else if (first < 0xc0) eachString(each, reader, first & 0x3f)
-    else if (first < 0xe0) eachInteger(each, ((((first & 0x1f) << 8) | reader.u8()) << 19) >> 19)
-    else if (first < 0xf0) eachString(each, reader, ((first & 0x0f) << 8) | reader.u8())
-    else if (first === 0xf0) eachString(each, reader, reader.buffer.readUInt32LE(reader.skip(4)))
-    else if (first <= 0xf4) eachInteger(each, integer(reader, [2, 3, 4, 8][first - 0xf1] as number))
+  for (const items = new ListpackReader(bytes); items.hasMore; ) items.next().give(each)
+}
+
+/** A cursor over the items of a listpack. */
+export class ListpackReader {
+  /** The current item if it is an integer. Otherwise `null`. */
+  integer: number | bigint | null = null
+  readonly #reader: ByteReader
+  #start = 0
+  #end = 0
+
+  /** `at` is the position of the first item to read. */
+  constructor(bytes: Buffer, at: number = LISTPACK_HEADER_BYTES) {
+    this.#reader = new ByteReader(bytes)
+    this.#reader.skip(at)
+  }
+
+  /** The position of the next item. */
+  get at(): number {
+    return this.#reader.at
+  }
+
+  get hasMore(): boolean {
+    return this.#reader.peek() !== END
+  }
+
+  /** Calls `each` with the current item. */
+  give(each: Each): void {
+    if (this.integer === null) each(this.#reader.buffer, this.#start, this.#end)
+    else eachInteger(each, this.integer)
+  }
+
+  next(): this {
+    const reader = this.#reader
+    const start = reader.at
+    const first = reader.u8()
+    this.integer = null
+    if (first < 0x80) this.integer = first
+    else if (first < 0xc0) this.#start = reader.skip(first & 0x3f)
+    else if (first < 0xe0) this.integer = ((((first & 0x1f) << 8) | reader.u8()) << 19) >> 19
+    else if (first < 0xf0) this.#start = reader.skip(((first & 0x0f) << 8) | reader.u8())
+    else if (first === 0xf0) this.#start = reader.skip(reader.buffer.readUInt32LE(reader.skip(4)))
+    else if (first <= 0xf4) this.integer = integer(reader, [2, 3, 4, 8][first - 0xf1] as number)
     else throw new MalformedError(`a listpack has no encoding ${first}`)
+    this.#end = reader.at
     // Skip the field that follows each listpack item and repeats the item's length, with 7 bits per
     // byte (`backlen` in Redis). If the length exactly fills those bytes, Redis may write an extra
     // zero byte before them, while Valkey does not. Both forms are accepted.
     const length = reader.at - start
     reader.skip(groupsOf(length) + (reader.peek() === 0 ? 1 : 0))
+    return this
   }
 }
 
@@ -53,35 +88,56 @@ function groupsOf(length: number): number {
   return Math.ceil((32 - Math.clz32(length)) / 7)
 }
 
-/**
- * Encodes the items as a listpack that Redis 7.0 can read. An item is a string, or an integer from
- * 0 to 2^31 - 1.
- */
-export function listpackOf(items: readonly (Buffer | number)[]): Buffer {
-  const writer = new ByteWriter(64)
-  writer.claim(LISTPACK_HEADER_BYTES)
-  const putLong = (encoding: number, value: number): void => {
-    const at = writer.u8(encoding).claim(4)
-    writer.buffer.writeUInt32LE(value, at)
+/** Encodes listpacks that Redis 7.0 can read. */
+export class ListpackWriter {
+  readonly #writer = ByteWriter.scratch()
+  #count = 0
+
+  begin(): this {
+    this.#writer.reset()
+    this.#writer.claim(LISTPACK_HEADER_BYTES)
+    this.#count = 0
+    return this
   }
-  for (const item of items) {
-    const start = writer.length
-    if (typeof item === 'number') {
-      if (item < 0x80) writer.u8(item)
-      else putLong(0xf3, item)
-    } else {
-      if (item.length < 2 ** 6) writer.u8(0x80 | item.length)
-      else if (item.length < 2 ** 12) writer.u16(0xe000 | item.length)
-      else putLong(0xf0, item.length)
-      writer.raw(item)
-    }
-    const length = writer.length - start
-    const last = groupsOf(length < 2 ** 7 ? length : length + 1) - 1
-    for (let i = last; i >= 0; i--) writer.u8(((length >>> (7 * i)) & 0x7f) | (i === last ? 0 : 0x80))
+
+  /** Adds an integer from 0 to 2^31 - 1. */
+  integer(value: number): this {
+    const at = this.#writer.length
+    if (value < 0x80) this.#writer.u8(value)
+    else this.#long(0xf3, value)
+    return this.#endItem(at)
   }
-  const bytes = writer.u8(END).view()
-  bytes.writeUInt16LE(Math.min(items.length, 0xffff), bytes.writeUInt32LE(bytes.length))
-  return bytes
+
+  string(bytes: Buffer, start: number, end: number): this {
+    const writer = this.#writer
+    const at = writer.length
+    const length = end - start
+    if (length < 2 ** 6) writer.u8(0x80 | length)
+    else if (length < 2 ** 12) writer.u16(0xe000 | length)
+    else this.#long(0xf0, length)
+    writer.raw(bytes, start, end)
+    return this.#endItem(at)
+  }
+
+  /** Returns the listpack, which is valid until the next one begins. */
+  end(): Buffer {
+    const bytes = this.#writer.u8(END).view()
+    bytes.writeUInt16LE(Math.min(this.#count, 0xffff), bytes.writeUInt32LE(bytes.length))
+    return bytes
+  }
+
+  #long(encoding: number, value: number): void {
+    const at = this.#writer.u8(encoding).claim(4)
+    this.#writer.buffer.writeUInt32LE(value, at)
+  }
+
+  #endItem(start: number): this {
+    const length = this.#writer.length - start
+    const last = length < 2 ** 7 ? 0 : groupsOf(length + 1) - 1
+    for (let i = last; i >= 0; i--) this.#writer.u8(((length >>> (7 * i)) & 0x7f) | (i === last ? 0 : 0x80))
+    this.#count++
+    return this
+  }
 }
 
 export function readZiplist(bytes: Buffer, each: Each): void {

@@ -11,8 +11,8 @@
  *     entry     flags | ms and sequence number, relative to the node | values of the common
  *               fields, or the number of fields and each with its value | number of its parts
  */
-import { type ByteReader, type ByteWriter, MalformedError, NO_BYTES } from '../lib/bytes.ts'
-import { listpackOf, readListpack } from './compact-lists.ts'
+import { ByteReader, type ByteWriter, compareBytes, MalformedError, NO_BYTES } from '../lib/bytes.ts'
+import { type Each, ListpackReader, ListpackWriter } from './compact-lists.ts'
 import { readLength, readLongLength, readString, writeLength, writeRdbString } from './strings.ts'
 
 /** The RDB value types of streams (`rdb.h`), for the stream format versions 1 to 5. */
@@ -20,14 +20,16 @@ export const STREAM_TYPES: readonly number[] = [15, 19, 21, 26, 27]
 
 const ID_BYTES = 16
 /** The flags of an entry in the listpack of a stream node. */
-const DELETED = 1n
-const COMMON_FIELDS = 2n
+const DELETED = 1
+const COMMON_FIELDS = 2
+
+const listpack = new ListpackWriter()
 
 /** An entry of a stream. Its ID has 16 bytes, like all IDs in this file. */
 export interface StreamEntry {
   readonly id: Buffer
-  /** The names and values of the fields, alternating. */
-  readonly fields: readonly Buffer[]
+  /** Calls `each` with the names and values of the fields, alternating. */
+  readonly visitFields: (each: Each) => void
 }
 
 export interface PendingEntry {
@@ -40,7 +42,6 @@ export interface StreamConsumer {
   readonly name: Buffer
   readonly seenMs: number
   readonly activeMs: number
-  readonly pending: readonly PendingEntry[]
 }
 
 export interface StreamGroup {
@@ -51,7 +52,6 @@ export interface StreamGroup {
    * which does not store it.
    */
   readonly entriesRead: number | null
-  readonly consumers: readonly StreamConsumer[]
 }
 
 export interface StreamCounters {
@@ -61,98 +61,143 @@ export interface StreamCounters {
   readonly entriesAdded: number
 }
 
-export interface StreamEnd extends StreamCounters {
-  readonly groups: readonly StreamGroup[]
+/**
+ * Gets what follows the entries of a stream. A consumer belongs to the last group, and a pending
+ * entry to the last consumer. The parameter `pending` is the number of such entries.
+ */
+export interface StreamEndVisitor {
+  counters(counters: StreamCounters): void
+  group(group: StreamGroup, pending: number): void
+  consumer(consumer: StreamConsumer, pending: number): void
+  pending(entry: PendingEntry): void
 }
 
-/**
- * Callbacks that the reader calls before it allocates memory. They throw if the stream is too
- * large.
- */
-export interface StreamLimits {
-  readonly allowBytes: (length: number) => void
-  /** Called for each item in the listpack of a stream node (a block of entries). */
-  readonly allowItem: () => void
-  /** Called for each group and consumer, and twice for each pending entry. */
-  readonly allowGroupPart: () => void
-}
+/** Gets the length of each string before memory is allocated, and throws if it is too large. */
+type Allow = (length: number) => void
 
-/**
- * Reads a stream of one of `STREAM_TYPES`, up to the end of its consumer groups. Throws
- * `MalformedError`. Does not check the order of the IDs.
- */
-export function* readStream(
-  reader: ByteReader,
-  type: number,
-  limits: StreamLimits = { allowBytes: () => {}, allowItem: () => {}, allowGroupPart: () => {} },
-): Generator<StreamEntry, StreamEnd, undefined> {
-  const { allowBytes, allowItem } = limits
+/** Reads the entries of a stream. Throws `MalformedError`. Does not check the order of the IDs. */
+export function* readStreamEntries(reader: ByteReader, allow: Allow): Generator<StreamEntry, void, undefined> {
   for (let nodes = readLength(reader); nodes > 0; nodes--) {
-    const id = readString(reader, allowBytes)
-    if (id.length !== ID_BYTES) throw new MalformedError('a node of a stream has no ID')
-    const words: Buffer[] = []
-    readListpack(readString(reader, allowBytes), (bytes, start, end) => {
-      allowItem()
-      words.push(bytes.subarray(start, end))
-    })
-    yield* entriesOf(id, words, allowBytes)
+    const base = readString(reader, allow)
+    if (base.length !== ID_BYTES) throw new MalformedError('a node of a stream has no ID')
+    const node = readString(reader, allow)
+    const words = new ListpackReader(node).next().next()
+    const names = Number(nextInteger(words))
+    const namesAt = skipWords(words, names)
+    while (words.hasMore) {
+      const flags = Number(nextInteger(words))
+      const id = relativeId(base, nextInteger(words), nextInteger(words))
+      const hasCommon = (flags & COMMON_FIELDS) !== 0
+      const fields = hasCommon ? names : Number(nextInteger(words))
+      const at = skipWords(words, hasCommon ? fields : 2 * fields)
+      if ((flags & DELETED) !== 0) continue
+      if (fields === 0) throw new MalformedError('an entry of a stream has no fields')
+      const visitFields = (each: Each): void => {
+        const values = new ListpackReader(node, at)
+        const keys = hasCommon ? new ListpackReader(node, namesAt) : values
+        for (let left = fields; left > 0; left--) {
+          keys.next().give(each)
+          values.next().give(each)
+        }
+      }
+      yield { id, visitFields }
+    }
   }
+}
+
+function nextInteger(words: ListpackReader): number | bigint {
+  const { integer } = words.next()
+  if (integer === null) throw new MalformedError('a node of a stream has text in place of a number')
+  return integer
+}
+
+/** Skips `count` words and the number after them. Returns the position of the first word. */
+function skipWords(words: ListpackReader, count: number): number {
+  if (count < 0) throw new MalformedError('a node of a stream has a negative count')
+  const { at } = words
+  for (let left = count; left >= 0; left--) words.next()
+  return at
+}
+
+function relativeId(base: Buffer, ms: number | bigint, sequence: number | bigint): Buffer {
+  if (ms === 0 && sequence === 0) return base
+  return idOf(
+    BigInt.asUintN(64, base.readBigUInt64BE(0) + BigInt(ms)),
+    BigInt.asUintN(64, base.readBigUInt64BE(8) + BigInt(sequence)),
+  )
+}
+
+/**
+ * Reads what follows the entries in a stream of one of `STREAM_TYPES`, up to the end of its
+ * consumer groups. Throws `MalformedError`.
+ */
+export function readStreamEnd(reader: ByteReader, type: number, allow: Allow, visitor: StreamEndVisitor): void {
   const version = STREAM_TYPES.indexOf(type) + 1
   const length = readCount(reader)
   const lastId = readId(reader)
   if (version > 1) readId(reader)
   const maxDeletedId = version > 1 ? readId(reader) : idOf(0n, 0n)
-  const entriesAdded = version > 1 ? readCount(reader) : length
-  return {
-    lastId,
-    maxDeletedId,
-    entriesAdded,
-    groups: readAll(reader, limits, () => readGroup(reader, version, limits)),
-  }
+  visitor.counters({ lastId, maxDeletedId, entriesAdded: version > 1 ? readCount(reader) : length })
+  for (let left = readLength(reader); left > 0; left--) readGroup(reader, version, allow, visitor)
 }
 
-function readGroup(reader: ByteReader, version: number, limits: StreamLimits): StreamGroup {
-  const name = readString(reader, limits.allowBytes)
-  const lastId = readId(reader)
-  const entriesRead = version > 1 ? readCount(reader) : null
-  const unowned = new Map<string, PendingEntry>()
-  readAll(reader, limits, () => {
-    const id = reader.raw(ID_BYTES)
-    unowned.set(id.toString('latin1'), { id, deliveredMs: readTime(reader), deliveries: readCount(reader) })
-  })
-  const takePending = (): PendingEntry => {
-    const id = reader.raw(ID_BYTES).toString('latin1')
-    const pending = unowned.get(id)
-    if (pending === undefined) throw new MalformedError('a consumer has an entry that is not pending in its group')
-    unowned.delete(id)
-    return pending
+function readGroup(reader: ByteReader, version: number, allow: Allow, visitor: StreamEndVisitor): void {
+  const name = readString(reader, allow)
+  const group = { name, lastId: readId(reader), entriesRead: version > 1 ? readCount(reader) : null }
+  const unowned = new PendingEntries(reader)
+  visitor.group(group, unowned.count)
+  const readOwned = (consumer: StreamConsumer, count: number): void => {
+    visitor.consumer(consumer, count)
+    for (let left = count; left > 0; left--) visitor.pending(unowned.take(reader.raw(ID_BYTES)))
   }
-  const consumers = readAll(reader, limits, () => {
-    const name = readString(reader, limits.allowBytes)
+  for (let left = readLength(reader); left > 0; left--) {
+    const name = readString(reader, allow)
     const seenMs = readTime(reader)
-    return {
-      name,
-      seenMs,
-      activeMs: version > 2 ? readTime(reader) : seenMs,
-      pending: readAll(reader, limits, takePending),
-    }
-  })
+    readOwned({ name, seenMs, activeMs: version > 2 ? readTime(reader) : seenMs }, readLength(reader))
+  }
   // From format version 5 on, a pending entry can have no consumer. Assign such entries to a
   // consumer with an empty name.
-  const returned = version > 4 ? readAll(reader, limits, takePending) : []
-  if (returned.length > 0) consumers.push({ name: NO_BYTES, seenMs: 0, activeMs: -1, pending: returned })
-  if (unowned.size > 0) throw new MalformedError('a pending entry has no consumer')
-  return { name, lastId, entriesRead, consumers }
+  const returned = version > 4 ? readLength(reader) : 0
+  if (returned > 0) readOwned({ name: NO_BYTES, seenMs: 0, activeMs: -1 }, returned)
+  if (unowned.count > 0) throw new MalformedError('a pending entry has no consumer')
 }
 
-/** Reads a count, and then calls `read` that many times. */
-function readAll<T>(reader: ByteReader, { allowGroupPart }: StreamLimits, read: () => T): T[] {
-  const parts: T[] = []
-  for (let left = readLength(reader); left > 0; left--) {
-    allowGroupPart()
-    parts.push(read())
+/** The pending entries of a group. They are searched in the dump, which has them sorted by ID. */
+class PendingEntries {
+  /** The number of entries that have not been taken. */
+  count: number
+  readonly #buffer: Buffer
+  /** The position of each entry. It is negated when the entry is taken. */
+  readonly #starts: number[] = []
+  #next = 0
+
+  constructor(reader: ByteReader) {
+    this.#buffer = reader.buffer
+    this.count = readLength(reader)
+    for (let left = this.count; left > 0; left--) {
+      this.#starts.push(reader.skip(ID_BYTES + 8))
+      readLength(reader)
+    }
   }
-  return parts
+
+  /** A binary search that first tries the entry after the last one taken. */
+  take(id: Buffer): PendingEntry {
+    const starts = this.#starts
+    for (let low = 0, high = starts.length, i = Math.min(this.#next, high - 1); low < high; i = (low + high) >>> 1) {
+      const at = Math.abs(starts[i] as number)
+      const order = compareBytes(this.#buffer, at, at + ID_BYTES, id, 0, ID_BYTES)
+      if (order < 0) low = i + 1
+      else if (order > 0 || starts[i] !== at) high = i
+      else {
+        starts[i] = -at
+        this.#next = i + 1
+        this.count--
+        const rest = new ByteReader(this.#buffer, at + ID_BYTES)
+        return { id, deliveredMs: readTime(rest), deliveries: readCount(rest) }
+      }
+    }
+    throw new MalformedError('a consumer has an entry that is not pending in its group')
+  }
 }
 
 function readId(reader: ByteReader): Buffer {
@@ -177,50 +222,20 @@ function idOf(ms: bigint, sequence: bigint): Buffer {
   return id
 }
 
-function* entriesOf(
-  node: Buffer,
-  words: readonly Buffer[],
-  allowBytes: (length: number) => void,
-): Generator<StreamEntry> {
-  let at = 0
-  const take = (count: number): Buffer[] => {
-    if (count < 0 || at + count > words.length) throw new MalformedError('a node of a stream is not complete')
-    at += count
-    return words.slice(at - count, at)
+/** Writes a stream node that contains one entry, which has `fields` fields. */
+export function writeStreamNode(writer: ByteWriter, { id, visitFields }: StreamEntry, fields: number): void {
+  let isWanted = false
+  const addEveryOther: Each = (bytes, start, end) => {
+    isWanted = !isWanted
+    if (isWanted) listpack.string(bytes, start, end)
   }
-  const integer = (): bigint => {
-    const text = (take(1)[0] as Buffer).toString('latin1', 0, 21)
-    if (!/^-?\d{1,19}$/.test(text)) throw new MalformedError('a node of a stream has text in place of a number')
-    return BigInt(text)
-  }
-  take(2)
-  const common = take(Number(integer()))
-  const commonBytes = common.reduce((sum, { length }) => sum + length, 0)
-  take(1)
-  while (at < words.length) {
-    const flags = integer()
-    const ms = BigInt.asUintN(64, node.readBigUInt64BE(0) + integer())
-    const sequence = BigInt.asUintN(64, node.readBigUInt64BE(8) + integer())
-    const hasCommon = (flags & COMMON_FIELDS) !== 0n
-    const own = take(hasCommon ? common.length : 2 * Number(integer()))
-    take(1)
-    if ((flags & DELETED) !== 0n) continue
-    if (own.length === 0) throw new MalformedError('an entry of a stream has no fields')
-    if (hasCommon) allowBytes(commonBytes)
-    yield { id: idOf(ms, sequence), fields: hasCommon ? own.flatMap((value, i) => [common[i] as Buffer, value]) : own }
-  }
-}
-
-/**
- * Writes a stream node that contains one entry. `id` has 16 bytes. `fields` has the names and
- * values, alternating.
- */
-export function writeStreamNode(writer: ByteWriter, id: Buffer, fields: readonly Buffer[]): void {
-  const names = fields.filter((_, i) => i % 2 === 0)
-  const values = fields.filter((_, i) => i % 2 === 1)
+  listpack.begin().integer(1).integer(0).integer(fields)
+  visitFields(addEveryOther)
+  listpack.integer(0).integer(COMMON_FIELDS).integer(0).integer(0)
+  isWanted = true
+  visitFields(addEveryOther)
   writeRdbString(writer, id)
-  const entry = [Number(COMMON_FIELDS), 0, 0, ...values, values.length + 3]
-  writeRdbString(writer, listpackOf([1, 0, names.length, ...names, 0, ...entry]))
+  writeRdbString(writer, listpack.integer(fields + 3).end())
 }
 
 /**
@@ -247,7 +262,7 @@ export function writeStreamEnd(
  * Writes the start of a consumer group in stream format version 2, up to and including the number
  * of its pending entries.
  */
-export function writeGroupStart(writer: ByteWriter, group: Omit<StreamGroup, 'consumers'>, pending: number): void {
+export function writeGroupStart(writer: ByteWriter, group: StreamGroup, pending: number): void {
   writeRdbString(writer, group.name)
   writeId(writer, group.lastId)
   writeLength(writer, BigInt.asUintN(64, BigInt(group.entriesRead ?? -1)))

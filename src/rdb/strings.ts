@@ -8,6 +8,8 @@
 import { type ByteReader, type ByteWriter, MalformedError } from '../lib/bytes.ts'
 import { decompress } from './lzf.ts'
 
+/** A shorter string has one byte with its length before it. */
+export const SHORT_STRING_BYTES: number = 2 ** 6
 const LENGTH_14 = 1
 const LENGTH_32 = 0x80
 const LENGTH_64 = 0x81

@@ -262,6 +262,10 @@ export class Replication {
     return this.#replicas.isAnyCongested
   }
 
+  overflowsBacklog(slot: number, bytes: number): boolean {
+    return this.#replicas.overflowsBacklog(slot, bytes)
+  }
+
   get hasReplicaOverLimit(): boolean {
     return this.#replicas.isAnyOverLimit
   }

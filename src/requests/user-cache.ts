@@ -22,7 +22,7 @@ import { promised } from '../cache/promises.ts'
 import type { ResponseRoom } from '../cache/response-room.ts'
 import { showAsJson } from '../collections/index.ts'
 import type { Bytes } from '../lib/bytes.ts'
-import { CacheError, type Done, mapDone } from '../model/errors.ts'
+import { CacheError, type Done } from '../model/errors.ts'
 import type { Timing } from '../model/timing.ts'
 import { explainKey } from './explain-key.ts'
 import { FaultBarrier } from './fault-barrier.ts'
@@ -180,12 +180,17 @@ export class UserCache {
     const source = { limits: this.#cache.limits, scan: () => this.#barrier.scan(this.#cache.scan(query)) }
     const scan = this.#barrier.scan(scanWithRoom(source, query, this.room, heldBytes))
     if (this.user.readsAllKeys && !query.values) return scan
-    const visible = (page: ScanPage): ScanPage => {
+    const show = (page: ScanPage, done: Done<ScanPage>): void => {
       const entries = page.entries.filter(({ key, keyStart, keyEnd }) => this.user.mayRead(key, keyStart, keyEnd))
-      if (query.values) for (const entry of entries) showAsJson(entry)
-      return { ...page, entries }
+      let refusal: CacheError | null = null
+      if (query.values) for (const entry of entries) refusal ??= showAsJson(entry)
+      if (refusal === null) done(null, { ...page, entries })
+      else done(refusal, null)
     }
-    return { next: (done) => scan.next(mapDone(done, visible)), close: () => scan.close() }
+    return {
+      next: (done) => scan.next((error, page) => (error === null ? show(page, done) : done(error, null))),
+      close: () => scan.close(),
+    }
   }
 
   async explain(key: Buffer): Promise<KeyExplanation> {
@@ -271,8 +276,9 @@ class Delivery {
     try {
       if (error !== null) this.#done(error, null)
       else {
-        if (this.#showsValue && outcome.entry !== null) showAsJson(outcome.entry)
-        this.#done(null, outcome)
+        const refusal = this.#showsValue && outcome.entry !== null ? showAsJson(outcome.entry) : null
+        if (refusal === null) this.#done(null, outcome)
+        else this.#done(refusal, null)
       }
     } catch (fault) {
       this.#barrier.fail(fault)

@@ -15,12 +15,14 @@ import { type Discovery, DnsDiscovery, ownHosts, StaticDiscovery, systemResolver
 import type { KubernetesDiscoveryOptions } from '../discovery/kubernetes.ts'
 import { formatAddress } from '../lib/address.ts'
 import type { Clock } from '../lib/clock.ts'
+import { threadCpuNs } from '../lib/clock.ts'
 import { garbage, processHeap } from '../lib/garbage.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Random } from '../lib/random.ts'
 import type { ProtocolPorts } from '../model/client-ports.ts'
 import { isLive } from '../model/member-state.ts'
 import type { MissProjection } from '../model/miss-projection.ts'
+import { work } from '../model/work.ts'
 import { Node } from '../node/node.ts'
 import { Metrics } from '../observability/index.ts'
 import { type Counters, Monitor, Top } from '../observability/overview/index.ts'
@@ -165,6 +167,7 @@ export class Server {
       },
     )
     garbage.watch(processHeap(() => node.store.stats().allocatedBytes))
+    work.watch(threadCpuNs)
     const persistence = options.dataDir === null ? null : await openPersistence(options.dataDir, options, node, parts)
     const size = new StoreSize({ clock, logger, node, container })
     const commandFor = (factor: number): string => {

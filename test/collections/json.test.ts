@@ -27,7 +27,8 @@ test('a hash becomes an object, with binary values in base64', () => {
 
 test('other values stay as they are', () => {
   const entry = new Entry().setValue(Buffer.from('[1]'))
-  assert.is(showAsJson(entry).valueBytes().toString(), '[1]')
+  showAsJson(entry)
+  assert.is(entry.valueBytes().toString(), '[1]')
 })
 
 test.run()

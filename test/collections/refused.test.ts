@@ -1,6 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
+  buildCollection,
   Collection,
   CommandRunner,
   HashCommand,
@@ -192,9 +193,7 @@ test('unused bytes never bring a collection over its limit, whatever the steps o
 test('a pop whose reply would be too long removes nothing, but a replica follows its primary', () => {
   const items = 8_000_000
   const runner = new CommandRunner()
-  const push = Buffer.concat([Buffer.of(ListCommand.PushRight), Buffer.alloc(items)])
-  assert.is(runner.run(push, 0, push.length, null), null)
-  const { buffer, start, end } = runner.collection
+  const { buffer, start, end } = buildCollection(ValueKind.List, Buffer.alloc(items))
   const list = new Entry().setValue(Buffer.from(buffer.subarray(start, end)))
   list.kind = ValueKind.List
   const pop = command(ListCommand.PopLeft, [String(items)])

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import {
+  type BuiltCollection,
+  buildCollection,
   CommandRunner,
-  createCollection,
   HashCommand,
   ItemPart,
   isSameCommand,
@@ -15,7 +16,7 @@ import {
 } from '../../src/collections/index.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
-import { Entry } from '../../src/model/entry.ts'
+import { Entry, ValueKind } from '../../src/model/entry.ts'
 
 const test = suite('speculative runner')
 
@@ -31,7 +32,7 @@ function commandOf(code: number, ...args: (string | number | { score: number })[
 }
 
 /** An entry whose value lies between other bytes, as in the store. */
-function stored({ buffer, start, end, kind }: CommandRunner['collection']): Entry {
+function stored({ buffer, start, end, kind }: BuiltCollection): Entry {
   const entry = new Entry()
   entry.kind = kind
   const value = Buffer.concat([Buffer.alloc(5, 0xee), buffer.subarray(start, end), Buffer.alloc(5, 0xee)])
@@ -40,7 +41,7 @@ function stored({ buffer, start, end, kind }: CommandRunner['collection']): Entr
 
 function listOf(elements: number): Entry {
   const strings = commandOf(0, ...Array.from({ length: elements }, (_, i) => `element ${i}`)).subarray(1)
-  return stored(createCollection(ListCommand.PushRight, strings))
+  return stored(buildCollection(ValueKind.List, strings))
 }
 
 /** For each kind: a command that adds an item, then others. */

@@ -1,11 +1,11 @@
 /** Recovery: random stores are loaded with random memory limits. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { createCollection, SetCommand, writeString } from '../../src/collections/index.ts'
+import { buildCollection, writeString } from '../../src/collections/index.ts'
 import { ByteWriter, NO_BYTES } from '../../src/lib/bytes.ts'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import { Delta, MIN_DELTA_BYTES } from '../../src/model/delta.ts'
-import { Entry } from '../../src/model/entry.ts'
+import { Entry, ValueKind } from '../../src/model/entry.ts'
 import { BatchWriter } from '../../src/persistence/records.ts'
 import type { EvictionPolicy } from '../../src/store/store.ts'
 import { FakeClock } from '../support/fake-clock.ts'
@@ -110,7 +110,7 @@ test('collections whose expiry was extended are loaded, also if expired entries 
   }
   const items = new ByteWriter(512)
   writeString(items, Buffer.alloc(2 * MIN_DELTA_BYTES))
-  const { kind, buffer, start, end } = createCollection(SetCommand.Add, items.toBuffer())
+  const { kind, buffer, start, end } = buildCollection(ValueKind.Set, items.toBuffer())
   const value = Buffer.from(buffer.subarray(start, end))
   const sessions = Array.from({ length: 300 }, (_, i) => new Entry().setKey(Buffer.from(`s${i}`)).setValue(value))
   clock.advance(1000)

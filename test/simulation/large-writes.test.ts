@@ -2,6 +2,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Op, Operation } from '../../src/cache/operation.ts'
 import { SEND_WINDOW_BYTES } from '../../src/cache/options.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { CONGESTED_BYTES, IN_SYNC_MS } from '../../src/replication/options.ts'
@@ -67,6 +68,30 @@ test('forwarded large writes leave a few at a time, and all are answered if thei
     run.runUntil(() => answered === WRITES, 6000, 'all writes')
     run.close()
   }
+})
+
+test('copies of a large value are refused before they overflow the backlog', () => {
+  const limits = { maxKeyBytes: 100, maxValueBytes: 20e6 }
+  const run = cluster({ nodes: 2, seed: 1, node: { maxMemoryBytes: 200e6, limits } })
+  run.startAll()
+  run.untilReady()
+  run.clock.advance(10_000)
+  const key = Buffer.from('k')
+  const primary = [...run.instances.values()].find(({ node }) =>
+    node.internals.replication.isPrimary(slotOf(key)),
+  ) as Instance
+  const errors: unknown[] = []
+  const copy = (): void => {
+    const operation = new Operation().reset(Op.Copy).setKey(key).setValue(Buffer.from('{k}2'))
+    primary.node.cache.execute(operation, (error, _outcome) => errors.push(error?.code))
+  }
+  primary.clock.run(() => {
+    set(primary, 'k', 'v'.repeat(20e6), () => {})
+    for (let i = 0; i < 3; i++) copy()
+  })
+  run.clock.advance(1000)
+  primary.clock.run(copy)
+  assert.equal(errors, [undefined, undefined, 'BACKLOG_FULL', undefined])
 })
 
 test.run()

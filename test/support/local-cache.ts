@@ -63,6 +63,7 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
       lockSlots: () => {},
       unlockSlots: () => {},
       hasLockedSlots: false,
+      overflowsBacklog: () => false,
       hasCongestedReplica: options.congested ?? false,
       fenced: false,
       refusesWrites: false,

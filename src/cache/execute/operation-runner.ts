@@ -38,6 +38,7 @@ import { PRECISION_MS, type Removal } from '../../model/removal-reason.ts'
 import { slotOf } from '../../model/slot.ts'
 import { answerQuery } from '../../model/string-query.ts'
 import { setTagStamp } from '../../model/tags.ts'
+import { work } from '../../model/work.ts'
 import type { Store } from '../../store/index.ts'
 import { Condition, ExpiryMode, Flag, Op, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
@@ -79,7 +80,10 @@ export interface Effect {
  * The destination of the writes of operations: normally replication, and `LockedEntries` in a
  * cross-slot transaction.
  */
-export type Writes = Pick<SlotOwnership, 'write' | 'logWrite' | 'copiesHaveRoom' | 'hasReplicaOverLimit' | 'term'>
+export type Writes = Pick<
+  SlotOwnership,
+  'write' | 'logWrite' | 'copiesHaveRoom' | 'hasReplicaOverLimit' | 'overflowsBacklog' | 'term'
+>
 
 /**
  * Size of the reused buffer that holds a key's previous entry when a write must return it. A larger
@@ -294,7 +298,7 @@ export class OperationRunner {
   asUnit<T>(stores: boolean, run: () => T): T {
     const isRefused =
       stores && (this.#store.isOverdrawn(this.#hybrid.physicalMs()) || this.#ownership.hasReplicaOverLimit)
-    return this.#store.unit.run(isRefused ? 'refused' : 'undecided', run)
+    return work.share(() => this.#store.unit.run(isRefused ? 'refused' : 'undecided', run))
   }
 
   /**
@@ -451,6 +455,7 @@ export class OperationRunner {
     if (!this.#meetsCondition(operation, state)) return this.#unwritten(old)
     const expiresAtMs = expiryOf(operation, state)
     if (isPast(expiresAtMs, state.nowMs)) return this.#writeTombstone(operation, state, old)
+    if (isCollection(operation.kind) && this.#overflowsBacklog(state.slot, operation)) return this.#fail('BACKLOG_FULL')
     const entry = this.#written
     entry.setValue(
       value,
@@ -458,6 +463,15 @@ export class OperationRunner {
       valueEnd,
     )
     return this.#write(operation, state, operation.kind, expiresAtMs, old)
+  }
+
+  /**
+   * Whether a large value must be refused, because a replica would lose its stream. A value that a
+   * client has sent waits in `LargeWrites` instead. The size of a copy or a result is known too
+   * late.
+   */
+  #overflowsBacklog(slot: number, { valueStart, valueEnd }: Entry | Operation): boolean {
+    return valueEnd - valueStart >= OWN_BUFFER_BYTES && this.#ownership.overflowsBacklog(slot, valueEnd - valueStart)
   }
 
   #delete(operation: Operation, state: KeyState): Outcome {
@@ -493,7 +507,8 @@ export class OperationRunner {
 
   #readString(operation: Operation, state: KeyState): Outcome {
     const { flags, key, keyStart, keyEnd } = operation
-    const answer = answerQuery(operation, state.value)
+    const answer = work.attempt(() => answerQuery(operation, state.value))
+    if (answer instanceof Error) return this.#fail(answer.code)
     if (answer === null) return this.#fail('INTERNAL')
     if (typeof answer === 'number') this.#result.count = answer
     else if (!this.#mayReturn(operation, answer.length)) return this.#result
@@ -515,7 +530,9 @@ export class OperationRunner {
 
   #bitField(operation: Operation, state: KeyState): Outcome {
     if (!this.#meetsCondition(operation, state)) return this.#unwritten(null)
-    const { results, changes, length } = accessFields(operation.valueBytes(), state.value)
+    const accessed = work.attempt(() => accessFields(operation.valueBytes(), state.value))
+    if (accessed instanceof Error) return this.#fail(accessed.code)
+    const { results, changes, length } = accessed
     const grows = length > this.#result.length
     if (grows && length > this.#maxValueBytes) return this.#fail('VALUE_TOO_LARGE')
     if (!this.#mayReturn(operation, results.length)) return this.#result
@@ -624,6 +641,7 @@ export class OperationRunner {
     const taken = this.#store.peek(target, 0, target.length, other) && other.isLive(state.nowMs)
     if ((condition === Condition.IfAbsent && taken) || isSame) return this.#unwritten(null)
     const { found } = state
+    if (this.#overflowsBacklog(state.slot, found)) return this.#fail('BACKLOG_FULL')
     const isLarge = found.valueEnd - found.valueStart >= OWN_BUFFER_BYTES
     const source = found.copy(!isLarge)
     if (isLarge) source.setValue(found.value, found.valueStart, found.valueEnd).copyTags(found)

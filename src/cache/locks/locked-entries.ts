@@ -203,6 +203,10 @@ export class LockedEntries
 
   readonly hasReplicaOverLimit = false
 
+  overflowsBacklog(): boolean {
+    return false
+  }
+
   isOverdrawn(): boolean {
     return false
   }

@@ -9,7 +9,16 @@ import { SeededRandom, shuffle } from '../../lib/random.ts'
 import { formatStreamId, STREAM_ID_BYTES } from '../../model/stream-id.ts'
 import { readIntset, readListpack, readZiplist, readZipmap } from '../../rdb/compact-lists.ts'
 import { crc64 } from '../../rdb/crc64.ts'
-import { readStream, STREAM_TYPES, type StreamEnd, type StreamEntry, type StreamGroup } from '../../rdb/stream.ts'
+import {
+  type PendingEntry,
+  readStreamEnd,
+  readStreamEntries,
+  STREAM_TYPES,
+  type StreamConsumer,
+  type StreamCounters,
+  type StreamEntry,
+  type StreamGroup,
+} from '../../rdb/stream.ts'
 import { readLength, readString } from '../../rdb/strings.ts'
 import { isTooLarge } from '../foreign-server.ts'
 import type { DumpEntry } from './dump-line.ts'
@@ -22,6 +31,14 @@ type Words = readonly (Buffer | string)[]
  */
 type Item = Words | null
 type ReadItems = (reader: ByteReader) => Iterable<Item>
+
+interface WholeGroup extends StreamGroup {
+  readonly consumers: (StreamConsumer & { readonly pending: PendingEntry[] })[]
+}
+
+interface StreamEnd extends StreamCounters {
+  readonly groups: readonly WholeGroup[]
+}
 
 /** A dump ends with its RDB version (2 bytes) and a checksum. */
 const FOOTER_BYTES = 10
@@ -183,12 +200,30 @@ export function isStream(dumped: Buffer): boolean {
  */
 export async function storeStream(client: JackdawClient, entry: DumpEntry): Promise<void> {
   const { key, value } = entry
-  const read = (): ReturnType<typeof readStream> => readStream(readerOf(value), value[0] as number)
   checkSum(value)
-  const checked = read()
-  let next = checked.next()
-  while (!next.done) next = checked.next()
-  await replace(client, key, partsOf(streamCommands(key, read(), next.value)), (part) => sendPart(client, entry, part))
+  const commands = streamCommands(
+    key,
+    readStreamEntries(readerOf(value), () => {}),
+    endOfStream(value),
+  )
+  await replace(client, key, partsOf(commands), (part) => sendPart(client, entry, part))
+}
+
+/** Checks a dumped stream, and returns what follows its entries. */
+function endOfStream(value: Buffer): StreamEnd {
+  const reader = readerOf(value)
+  const groups: WholeGroup[] = []
+  let end!: StreamEnd
+  for (const _ of readStreamEntries(reader, () => {}));
+  readStreamEnd(reader, value[0] as number, () => {}, {
+    counters: (counters) => {
+      end = { ...counters, groups }
+    },
+    group: (group) => groups.push({ ...group, consumers: [] }),
+    consumer: (consumer) => groups.at(-1)?.consumers.push({ ...consumer, pending: [] }),
+    pending: (entry) => groups.at(-1)?.consumers.at(-1)?.pending.push(entry),
+  })
+  return end
 }
 
 function* streamCommands(key: Buffer, entries: Iterable<StreamEntry>, end: StreamEnd): Generator<Words> {
@@ -207,7 +242,9 @@ function* streamCommands(key: Buffer, entries: Iterable<StreamEntry>, end: Strea
       yield ['XADD', key, formatStreamId(id), '', '']
     }
   }
-  for (const { id, fields } of entries) {
+  for (const { id, visitFields } of entries) {
+    const fields: Buffer[] = []
+    visitFields((bytes, start, stop) => fields.push(bytes.subarray(start, stop)))
     yield* addPlaceholders(id)
     last = id
     yield ['XADD', key, formatStreamId(id), ...fields]
@@ -224,7 +261,7 @@ function* streamCommands(key: Buffer, entries: Iterable<StreamEntry>, end: Strea
   yield ['XSETID', key, formatStreamId(end.lastId), ...(hasCounters ? counters : [])]
 }
 
-function* groupCommands(key: Buffer, { name, lastId, entriesRead, consumers }: StreamGroup): Generator<Words> {
+function* groupCommands(key: Buffer, { name, lastId, entriesRead, consumers }: WholeGroup): Generator<Words> {
   const counter = entriesRead === null ? [] : ['ENTRIESREAD', String(entriesRead)]
   yield ['XGROUP', 'CREATE', key, name, formatStreamId(lastId), ...counter]
   for (const consumer of consumers) {

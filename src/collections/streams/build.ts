@@ -1,89 +1,82 @@
-/** Builds a stream with all its parts at once, for RESTORE. */
-import { MalformedError } from '../../lib/bytes.ts'
-import { ValueKind } from '../../model/item.ts'
-import { Collection } from '../collection.ts'
-import { bytesForName, type Consumer, type Group, Groups, PENDING_BYTES, type Pending } from './groups.ts'
-import { mostBytesOf } from './node.ts'
-import { Progress } from './progress.ts'
-import { compareIds, HEAD_BYTES, LOWEST_ID, MAX_PLAIN_BYTES, Stream } from './stream.ts'
-
-interface ConsumerParts extends Pick<Consumer, 'name' | 'seenMs' | 'activeMs'> {
-  readonly pending: readonly Omit<Pending, 'consumer'>[]
-}
-
-interface GroupParts extends Pick<Group, 'name' | 'lastId'> {
-  /**
-   * The number of entries that the group has read. If it is `null`, the number is derived from the
-   * group's last delivered ID where possible.
-   */
-  readonly entriesRead: number | null
-  readonly consumers: readonly ConsumerParts[]
-}
-
-export interface StreamParts extends Pick<Stream, 'lastId' | 'maxDeletedId' | 'entriesAdded'> {
-  /**
-   * The entries in ascending order of their IDs. `fields` has their names and values as encoded
-   * strings.
-   */
-  readonly entries: readonly { readonly id: Buffer; readonly fields: Buffer }[]
-  readonly groups: readonly GroupParts[]
-}
-
-const collection = new Collection()
-
 /**
- * Builds a stream in a collection that is reused by the next call. Throws `MalformedError` if the
- * parts are inconsistent.
+ * Builds a stream from its parts, for RESTORE. The parts must come in this order: the entries, the
+ * counters, and then each group with its consumers, each followed by its pending entries. The
+ * methods throw `MalformedError` if the parts are inconsistent.
  */
-export function buildStream(parts: StreamParts): Collection {
-  if (parts.entriesAdded < parts.entries.length) throw new MalformedError('a stream has more entries than were added')
-  reserve(parts)
-  const stream = new Stream().open(collection)
-  stream.save()
-  let previous = LOWEST_ID
-  for (const { id, fields } of parts.entries) {
-    if (compareIds(id, previous) <= 0 || compareIds(id, parts.lastId) > 0)
-      throw new MalformedError('the IDs of a stream are not in order')
-    stream.append(id, fields)
-    previous = id
-  }
-  if (stream.plainBytes > MAX_PLAIN_BYTES) throw new MalformedError('the stream is too large')
-  parts.lastId.copy(stream.lastId)
-  parts.maxDeletedId.copy(stream.maxDeletedId)
-  stream.entriesAdded = parts.entriesAdded
-  for (const group of parts.groups) addGroup(stream, group)
-  stream.save()
-  collection.finish()
-  return collection
-}
+import { ByteWriter, MalformedError } from '../../lib/bytes.ts'
+import { ValueKind } from '../../model/item.ts'
+import { STREAM_ID_BYTES } from '../../model/stream-id.ts'
+import { type BuiltCollection, buildCollection, checkItems } from '../bulk/build.ts'
+import { ItemBuffer } from '../bulk/item-buffer.ts'
+import { type Consumer, type Group, Groups, type Pending } from './groups.ts'
+import { extendNode, plainBytesOf, writeNode } from './node.ts'
+import { Progress } from './progress.ts'
+import { compareIds, MAX_PLAIN_BYTES, Section, Stream } from './stream.ts'
 
-function reserve({ entries, groups }: StreamParts): void {
-  let items = 1 + entries.length
-  let bytes = entries.reduce((sum, { fields }) => sum + mostBytesOf(fields.length), HEAD_BYTES)
-  for (const { name, consumers } of groups) {
-    items++
-    bytes += bytesForName(name)
-    for (const consumer of consumers) {
-      items += 2 + 2 * consumer.pending.length
-      bytes += bytesForName(consumer.name) + PENDING_BYTES * consumer.pending.length
-    }
-  }
-  collection.create(ValueKind.Stream).edit(items, bytes)
-}
+const node = ByteWriter.scratch()
 
-function addGroup(stream: Stream, { name, lastId, entriesRead, consumers }: GroupParts): void {
-  const groups = new Groups(stream)
-  if (groups.find(name) !== null) throw new MalformedError('a group occurs twice')
-  const group = groups.create(name, lastId, entriesRead ?? new Progress(stream).entriesUpTo(lastId))
-  for (const { name, seenMs, activeMs, pending } of consumers) {
-    if (groups.findConsumer(group, name) !== null) throw new MalformedError('a consumer occurs twice')
-    const consumer = groups.createConsumer(group, name, seenMs)
-    for (const one of pending) {
-      if (groups.findPending(group, one.id) !== null) throw new MalformedError('an entry is pending twice')
-      groups.changePending(group, null, { ...one, consumer: consumer.number })
+export class StreamBuilder {
+  readonly #items = new ItemBuffer()
+  /** Holds the counters. It has no collection. */
+  readonly #stream = new Stream()
+  readonly #groups = new Groups(this.#stream, this.#items)
+  readonly #nodeKey = Buffer.alloc(1 + STREAM_ID_BYTES, Section.Node)
+  readonly #firstId = Buffer.alloc(STREAM_ID_BYTES)
+  #group!: Group
+  #consumer = 0
+
+  /** `fields` has the names and values as encoded strings. */
+  entry(id: Buffer, fields: Buffer): void {
+    const stream = this.#stream
+    if (compareIds(id, stream.lastId) <= 0) throw new MalformedError('the IDs of a stream are not in order')
+    if (stream.length === 0) this.#firstId.set(id)
+    if (stream.length === 0 || !extendNode(node, this.#nodeKey, 1, id, fields)) {
+      this.#endNode()
+      this.#nodeKey.set(id, 1)
+      writeNode(node, id, fields)
     }
-    groups.saveConsumer({ ...consumer, activeMs, pending: pending.length })
-    group.pending += pending.length
+    stream.lastId.set(id)
+    stream.length++
+    stream.plainBytes += plainBytesOf(fields)
+    if (stream.plainBytes > MAX_PLAIN_BYTES) throw new MalformedError('the stream is too large')
   }
-  groups.save(group)
+
+  counters({ lastId, maxDeletedId, entriesAdded }: Pick<Stream, 'lastId' | 'maxDeletedId' | 'entriesAdded'>): void {
+    const stream = this.#stream
+    if (compareIds(lastId, stream.lastId) < 0) throw new MalformedError('the IDs of a stream are not in order')
+    if (entriesAdded < stream.length) throw new MalformedError('a stream has more entries than were added')
+    this.#endNode()
+    stream.lastId.set(lastId)
+    stream.maxDeletedId.set(maxDeletedId)
+    stream.entriesAdded = entriesAdded
+  }
+
+  /** If `entriesRead` is `null`, it is derived from the last delivered ID where possible. */
+  group(group: Pick<Group, 'name' | 'lastId'> & { readonly entriesRead: number | null }, pending: number): void {
+    const entriesRead = group.entriesRead ?? new Progress(this.#stream, this.#firstId).entriesUpTo(group.lastId)
+    this.#group = this.#groups.create(group.name, group.lastId, entriesRead, pending)
+  }
+
+  consumer({ name, seenMs, activeMs }: Pick<Consumer, 'name' | 'seenMs' | 'activeMs'>, pending: number): void {
+    this.#consumer = this.#groups.createConsumer(this.#group, name, seenMs, activeMs, pending).number
+  }
+
+  pending({ id, deliveredMs, deliveries }: Omit<Pending, 'consumer'>): void {
+    this.#groups.changePending(this.#group, null, { id, consumer: this.#consumer, deliveredMs, deliveries })
+  }
+
+  finish(): BuiltCollection {
+    const { buffer, length } = this.#stream.encodeHead()
+    this.#items.addEncoded(buffer, 0, length)
+    checkItems(ValueKind.Stream, this.#items)
+    return buildCollection(ValueKind.Stream, this.#items.view())
+  }
+
+  #endNode(): void {
+    if (this.#stream.length > 0) {
+      this.#items.addString(this.#nodeKey, 0, this.#nodeKey.length)
+      this.#items.addString(node.buffer, 0, node.length)
+    }
+    node.reset()
+  }
 }

@@ -5,6 +5,7 @@
  */
 import type { ErrorCode } from '../../model/errors.ts'
 import { EventCode } from '../../model/key-event.ts'
+import { Cost, work } from '../../model/work.ts'
 import { type Call, MAX_RESULT_BYTES, STRING_FRAME_BYTES } from '../call.ts'
 import { NoRoomError } from '../collection.ts'
 import { StringReader, writeString } from '../item-encoding.ts'
@@ -94,6 +95,7 @@ export class Deliveries {
     if (fields === null) call.addNull()
     else writeString(call.results, fields)
     const words = fields === null ? 0 : strings.over(fields, 0, fields.length).count()
+    work.reserve(2 * Cost.number + words * Cost.reply)
     this.#frameBytes += ENTRY_FRAME_BYTES + words * STRING_FRAME_BYTES
     return call.results.length + this.#frameBytes <= MAX_RESULT_BYTES
   }

@@ -12,8 +12,9 @@ import type { ErrorCode } from '../../model/errors.ts'
 import { ValueKind } from '../../model/item.ts'
 import { EventCode } from '../../model/key-event.ts'
 import { MAX_ID_PART, STREAM_ID_BYTES, streamId } from '../../model/stream-id.ts'
+import { Cost, work } from '../../model/work.ts'
 import { type Call, type CollectionCommand, readRow, writeRow } from '../call.ts'
-import { type StringReader, writeString } from '../item-encoding.ts'
+import { StringReader, writeDecimal, writeString } from '../item-encoding.ts'
 import { mostBytesOf, plainBytesOf } from './node.ts'
 import { compareIds, HEAD_BYTES, LOWEST_ID, MAX_PLAIN_BYTES, Stream } from './stream.ts'
 
@@ -94,6 +95,7 @@ const PENDING_SHARE = 1 / 64
 const REFUSED = 2 ** 31
 
 const stream = new Stream()
+const words = new StringReader()
 
 /**
  * Returns the reason for a refusal that a stream command has encoded in its `count`, or `null` if
@@ -114,8 +116,14 @@ export function idFrom(argument: Buffer): Buffer {
   return argument
 }
 
+/** Takes the time in which the remaining arguments were parsed as IDs from the work budget. */
+export function chargeIds({ args }: Call): void {
+  work.reserve((args.count() * Cost.id) / 2)
+}
+
 export function addNumbers({ results }: Call, ...numbers: readonly number[]): void {
-  for (const number of numbers) writeString(results, Buffer.from(String(number)))
+  work.reserve(numbers.length * Cost.number)
+  for (const number of numbers) writeDecimal(results, number)
 }
 
 /**
@@ -211,7 +219,9 @@ function trimEntries(call: Call): null {
 function removeEntries(call: Call): null {
   const { args, collection } = call
   stream.open(collection)
-  for (const id of args.all()) {
+  chargeIds(call)
+  while (args.hasMore) {
+    const id = args.bytes()
     if (!stream.find(id)) continue
     if (call.count++ === 0) {
       collection.edit(0, 0)
@@ -233,7 +243,9 @@ function range({ args, collection, results }: Call, isReversed: boolean): void {
   const visit = (): boolean => {
     if (left-- <= 0 || (isReversed ? compareIds(entry.id, low) < 0 : compareIds(entry.id, high) > 0)) return false
     writeString(results, entry.id)
-    writeString(results, entry.fields())
+    const fields = entry.fields()
+    work.reserve(2 * Cost.number + words.over(fields, 0, fields.length).count() * Cost.reply)
+    writeString(results, fields)
     return true
   }
   if (isReversed) stream.visitBackwards(high, visit)

@@ -16,7 +16,7 @@ import { type Call, type CollectionCommand, MAX_RESULT_BYTES, readRow, writeRow 
 import { NoRoomError } from '../collection.ts'
 import { writeString } from '../item-encoding.ts'
 import { Deliveries } from './deliveries.ts'
-import { addNumbers, idFrom, refuse, StreamRefusal } from './entry-commands.ts'
+import { addNumbers, chargeIds, idFrom, refuse, StreamRefusal } from './entry-commands.ts'
 import { bytesForName, type Consumer, type Group, Groups, type Pending, UNKNOWN } from './groups.ts'
 import { Progress } from './progress.ts'
 import { compareIds, HEAD_BYTES, LOWEST_ID, Stream } from './stream.ts'
@@ -281,6 +281,7 @@ function readAgain(call: Call, group: Group, nowMs: number): ErrorCode | null {
 
 function acknowledge(call: Call, group: Group): ErrorCode | null {
   const deliveries = new Deliveries(call, stream, group)
+  chargeIds(call)
   while (call.args.hasMore) {
     const id = idFrom(call.args.bytes())
     const before = deliveries.find(id)
@@ -339,6 +340,7 @@ function claim(call: Call, group: Group, nowMs: number): ErrorCode | null {
   claimed.deliveries = args.integer()
   const lastId = idFrom(args.bytes())
   if (compareIds(lastId, group.lastId) > 0) group.lastId = lastId
+  chargeIds(call)
   while (args.hasMore) {
     const id = idFrom(args.bytes())
     if (claimed.take(id, claimed.find(id)) === 'too long') return 'MESSAGE_TOO_LARGE'

@@ -14,7 +14,9 @@
  */
 import { ByteReader, ByteWriter, compareBytes, NO_BYTES, startsWith } from '../../lib/bytes.ts'
 import { STREAM_ID_BYTES } from '../../model/stream-id.ts'
-import { writeString } from '../item-encoding.ts'
+import { Cost, work } from '../../model/work.ts'
+import type { ItemBuffer } from '../bulk/item-buffer.ts'
+import { stringEnd, writeString } from '../item-encoding.ts'
 import { LOWEST_ID, Section, type Stream } from './stream.ts'
 
 export interface Group {
@@ -74,8 +76,11 @@ export function bytesForName(name: Buffer): number {
 
 export class Groups {
   readonly #stream: Stream
+  readonly #newItems: ItemBuffer | null
 
-  constructor(stream: Stream) {
+  /** For a stream that is being built, `newItems` takes the items in place of the collection. */
+  constructor(stream: Stream, newItems: ItemBuffer | null = null) {
+    this.#newItems = newItems
     this.#stream = stream
   }
 
@@ -83,14 +88,14 @@ export class Groups {
     return this.#find(keyOf(Section.Group, null, name)) ? this.#readGroup() : null
   }
 
-  /** Returns all groups in the order of their names. */
-  all(): Group[] {
-    return Array.from(this.#scan(keyOf(Section.Group, null)), () => this.#readGroup())
+  /** Yields all groups in the order of their names. */
+  *all(): Generator<Group, void, undefined> {
+    for (const _ of this.#scan(keyOf(Section.Group, null))) yield this.#readGroup()
   }
 
   /** Creates a group. The caller must call `Stream.save` afterwards. */
-  create(name: Buffer, lastId: Buffer, entriesRead: number): Group {
-    const group = { name, number: this.#stream.nextNumber++, lastId, entriesRead, pending: 0 }
+  create(name: Buffer, lastId: Buffer, entriesRead: number, pending: number = 0): Group {
+    const group = { name, number: this.#stream.nextNumber++, lastId, entriesRead, pending }
     this.#stream.groups++
     this.save(group)
     return group
@@ -106,12 +111,10 @@ export class Groups {
    * afterwards.
    */
   destroy(group: Group): void {
-    const consumers = this.consumersOf(group)
-    for (const { number, pending } of consumers) {
-      this.#remove(keyOf(Section.Owned, number), pending)
-      this.#remove(keyOf(Section.Consumer, number))
-    }
-    this.#remove(keyOf(Section.Name, group.number), consumers.length)
+    const numbers = this.#numbersOf(group).sort()
+    this.#removeOfConsumers(Section.Owned, numbers, group.pending)
+    this.#removeOfConsumers(Section.Consumer, numbers, numbers.length)
+    this.#remove(keyOf(Section.Name, group.number), numbers.length)
     this.#remove(keyOf(Section.Pending, group.number), group.pending)
     this.#remove(keyOf(Section.Group, null, group.name))
     this.#stream.groups--
@@ -123,41 +126,46 @@ export class Groups {
 
   /** Returns the consumer with this number, which must exist. */
   consumer(number: number): Consumer {
+    work.spend(Cost.record)
     this.#seek(keyOf(Section.Consumer, number))
     const value = this.#value()
     return { number, seenMs: value.f64(), activeMs: value.f64(), pending: value.u32(), name: copyOfRest(value) }
   }
 
-  /** Returns the consumers of a group in the order of their names. */
-  consumersOf(group: Group): Consumer[] {
-    const numbers = Array.from(this.#scan(keyOf(Section.Name, group.number)), () => this.#value().u48())
-    return numbers.map((number) => this.consumer(number))
+  /** Yields the consumers of a group in the order of their names. */
+  *consumersOf(group: Group): Generator<Consumer, void, undefined> {
+    for (const number of this.#numbersOf(group)) yield this.consumer(number)
   }
 
-  /** Counts the consumers of a group without reading them. O(leaves). */
+  /** Counts the consumers of a group without reading them. O(their leaves). */
   countConsumers({ number }: Group): number {
     const { items } = this.#stream.collection
     this.#seek(keyOf(Section.Name, number))
-    const first = items.index
-    this.#seek(keyOf(Section.Name, number + 1))
-    return items.index - first
+    return items.countUntil(() => this.#seek(keyOf(Section.Name, number + 1)))
   }
 
   /**
    * Returns the consumers that have pending entries, in the order of their names. Reads either the
    * consumers or the pending entries of the group, whichever is cheaper.
    */
-  ownersOf(group: Group): Consumer[] {
+  ownersOf(group: Group): Iterable<Consumer> {
     if (group.pending > ITEMS_PER_LOOKUP * this.countConsumers(group))
       return this.consumersOf(group).filter(({ pending }) => pending > 0)
     const numbers = new Set<number>()
     for (const _ of this.#scan(keyOf(Section.Pending, group.number))) numbers.add(this.#value().u48())
+    work.spend(numbers.size * Math.log2(numbers.size + 1) * 2 * Cost.probe)
     return Array.from(numbers, (number) => this.consumer(number)).sort((a, b) => a.name.compare(b.name))
   }
 
   /** Creates a consumer. The caller must call `Stream.save` afterwards. */
-  createConsumer(group: Group, name: Buffer, seenMs: number): Consumer {
-    const consumer = { name, number: this.#stream.nextNumber++, seenMs, activeMs: UNKNOWN, pending: 0 }
+  createConsumer(
+    group: Group,
+    name: Buffer,
+    seenMs: number,
+    activeMs: number = UNKNOWN,
+    pending: number = 0,
+  ): Consumer {
+    const consumer = { name, number: this.#stream.nextNumber++, seenMs, activeMs, pending }
     value.u48(consumer.number)
     this.#put(keyOf(Section.Name, group.number, name))
     this.saveConsumer(consumer)
@@ -174,14 +182,13 @@ export class Groups {
    * entries from the first one that the consumer owns to the last one that it owns.
    */
   deleteConsumer(group: Group, consumer: Consumer): void {
-    const { items } = this.#stream.collection
+    const { buffer, items } = this.#stream.collection
     const [first] = this.idsOf(consumer)
-    let more = this.#seek(keyOf(Section.Pending, group.number, first))
-    for (let left = consumer.pending; more && left > 0; ) {
-      const isOwn = this.#value().u48() === consumer.number
-      more = isOwn ? items.remove() : items.next()
-      if (isOwn) left--
-    }
+    this.#seek(keyOf(Section.Pending, group.number, first))
+    items.removeWhere(
+      consumer.pending,
+      (at) => buffer.readUIntBE(stringEnd(buffer, at) + 1, NUMBER_BYTES) === consumer.number,
+    )
     this.#remove(keyOf(Section.Owned, consumer.number), consumer.pending)
     this.#remove(keyOf(Section.Consumer, consumer.number))
     this.#remove(keyOf(Section.Name, group.number, consumer.name))
@@ -229,7 +236,30 @@ export class Groups {
     this.#put(keyOf(Section.Pending, group.number, after.id))
   }
 
+  /** Returns the numbers of a group's consumers, in the order of their names. */
+  #numbersOf(group: Group): Float64Array {
+    const numbers = work.doubles(this.countConsumers(group))
+    let i = 0
+    for (const _ of this.#scan(keyOf(Section.Name, group.number))) numbers[i++] = this.#value().u48()
+    return numbers
+  }
+
+  /** Removes the `count` items that some consumers have in a section. `numbers` must be sorted. */
+  #removeOfConsumers(section: Section, numbers: Float64Array, count: number): void {
+    if (count === 0) return
+    const { buffer, items } = this.#stream.collection
+    let i = 0
+    this.#seek(keyOf(section, numbers[0] as number))
+    items.removeWhere(count, (at) => {
+      // The number follows the length of the key and the section.
+      const number = buffer.readUIntBE(at + 2, NUMBER_BYTES)
+      while ((numbers[i] as number) < number) i++
+      return numbers[i] === number
+    })
+  }
+
   #readGroup(): Group {
+    work.spend(2 * Cost.record)
     const { buffer, items } = this.#stream.collection
     const value = this.#value()
     return {
@@ -247,6 +277,7 @@ export class Groups {
   }
 
   #idOfKey(): Buffer {
+    work.spend(Cost.record)
     const { buffer, items } = this.#stream.collection
     return Buffer.from(buffer.subarray(items.keyEnd - STREAM_ID_BYTES, items.keyEnd))
   }
@@ -265,6 +296,7 @@ export class Groups {
     let more = this.#seek(Buffer.concat([prefix, from]))
     for (; more && startsWith(buffer, items.keyStart, items.keyEnd, prefix); more = items.next()) {
       const { at, keyStart, keyEnd } = items
+      work.spend(2 * Cost.probe)
       yield
       // Restore the cursor if the caller has moved it. Comparing the position `at` is not enough to
       // detect a move, so compare `keyStart` too. If another leaf lies directly before this item in
@@ -288,13 +320,17 @@ export class Groups {
    * module-level writer `value`, which is then emptied.
    */
   #put(key: Buffer): void {
-    const { items } = this.#stream.collection
-    writeString(item, key)
-    writeString(item, value.buffer, 0, value.length)
-    if (this.#find(key)) items.replace(item.buffer, 0, item.length)
-    else items.insert(item.buffer, 0, item.length)
-    value.recycle()
-    item.recycle()
+    try {
+      work.spend(Cost.change)
+      writeString(item, key)
+      writeString(item, value.buffer, 0, value.length)
+      if (this.#newItems !== null) this.#newItems.addEncoded(item.buffer, 0, item.length)
+      else if (this.#find(key)) this.#stream.collection.items.replace(item.buffer, 0, item.length)
+      else this.#stream.collection.items.insert(item.buffer, 0, item.length)
+    } finally {
+      value.recycle()
+      item.recycle()
+    }
   }
 
   /** Removes `count` consecutive items, starting at the first whose key is at or above `key`. */

@@ -13,6 +13,7 @@
  */
 import { ByteWriter, compareBytes, NO_BYTES } from '../../lib/bytes.ts'
 import { STREAM_ID_BYTES } from '../../model/stream-id.ts'
+import { Cost, work } from '../../model/work.ts'
 import { contentStart, putUint32, StringReader, stringEnd, uint32At, writeString } from '../item-encoding.ts'
 
 /**
@@ -110,6 +111,7 @@ export class StreamNode {
     const { id } = this
     const buffer = this.#buffer
     const lengths = buffer[at] as number
+    work.spend(Cost.probe)
     let from = at + 1
     for (let i = 0; i < STREAM_ID_BYTES; i++) {
       const isOwn = i < HALF_ID_BYTES ? i >= HALF_ID_BYTES - (lengths >>> 4) : i >= STREAM_ID_BYTES - (lengths & 15)
@@ -131,6 +133,7 @@ export class StreamNode {
     let nameAt = contentStart(buffer, this.#start + NAMES_AT)
     decoded.recycle()
     for (let at = this.#wordsAt; at < this.#next; ) {
+      work.spend(Cost.probe)
       if (!this.#hasNames) {
         const nameEnd = stringEnd(buffer, nameAt)
         decoded.raw(buffer, nameAt, nameEnd)
@@ -157,15 +160,8 @@ export class StreamNode {
    * appended. Returns false, and writes nothing, if this node is full.
    */
   writeWith(node: ByteWriter, id: Buffer, fields: Buffer): boolean {
-    const buffer = this.#buffer
-    if (this.entries >= MAX_ENTRIES || this.#end - this.#start >= MAX_BYTES || fields.length >= MAX_BYTES) return false
-    const namesAt = contentStart(buffer, this.#start + NAMES_AT)
-    collectNames(fields)
-    const hasNames = compareBytes(names.buffer, 0, names.length, buffer, namesAt, this.#entriesAt) !== 0
-    writeHeader(node, this.entries + 1, this.plainBytes + plainBytesOf(fields))
-    node.raw(buffer, this.#start + NAMES_AT, this.#end)
-    writeEntry(node, buffer, this.#baseAt, id, fields, hasNames)
-    return true
+    if (isFull(this.entries, this.#end - this.#start, fields)) return false
+    return extendNode(node.raw(this.#buffer, this.#start, this.#end), this.#buffer, this.#baseAt, id, fields)
   }
 
   /**
@@ -199,6 +195,27 @@ export function writeNode(node: ByteWriter, id: Buffer, fields: Buffer): void {
   writeHeader(node, 1, plainBytesOf(fields))
   writeString(node, names.buffer, 0, names.length)
   writeEntry(node, id, 0, id, fields, false)
+}
+
+/**
+ * Appends an entry to the node that the writer holds, unless the node is full. The base ID of the
+ * node is at `base[baseAt]`.
+ */
+export function extendNode(node: ByteWriter, base: Buffer, baseAt: number, id: Buffer, fields: Buffer): boolean {
+  const { buffer } = node
+  const entries = buffer[0] as number
+  if (isFull(entries, node.length, fields)) return false
+  collectNames(fields)
+  const namesAt = contentStart(buffer, NAMES_AT)
+  const hasNames = compareBytes(names.buffer, 0, names.length, buffer, namesAt, stringEnd(buffer, NAMES_AT)) !== 0
+  buffer[0] = entries + 1
+  putUint32(buffer, PLAIN_BYTES_AT, uint32At(buffer, PLAIN_BYTES_AT) + plainBytesOf(fields))
+  writeEntry(node, base, baseAt, id, fields, hasNames)
+  return true
+}
+
+function isFull(entries: number, nodeBytes: number, fields: Buffer): boolean {
+  return entries >= MAX_ENTRIES || nodeBytes >= MAX_BYTES || fields.length >= MAX_BYTES
 }
 
 function writeHeader(node: ByteWriter, entries: number, plainBytes: number): void {

@@ -11,10 +11,10 @@ export class Progress {
   readonly firstId: Buffer
   readonly #stream: Stream
 
-  /** Reads the first ID of the stream, which moves its cursor. */
-  constructor(stream: Stream) {
+  /** Without `firstId`, reads the first ID of the stream, which moves its cursor. */
+  constructor(stream: Stream, firstId: Buffer = stream.first() ? Buffer.from(stream.entry.id) : LOWEST_ID) {
     this.#stream = stream
-    this.firstId = stream.first() ? Buffer.from(stream.entry.id) : LOWEST_ID
+    this.firstId = firstId
   }
 
   /** Updates the position and the read count of a group that has read the entry `id`. */

@@ -71,12 +71,18 @@ export class Stream {
   /** Writes the IDs and counters of this object to the head, the first item of the collection. */
   save(): void {
     const { items } = this.collection
+    this.encodeHead()
+    if (items.first() && this.#section === Section.Head) items.replace(item.buffer, 0, item.length)
+    else items.insert(item.buffer, 0, item.length)
+  }
+
+  /** Encodes the head as an item. The writer is reused by the next call. */
+  encodeHead(): ByteWriter {
     value.reset()
     value.raw(this.lastId).raw(this.maxDeletedId).f64(this.entriesAdded)
     value.u32(this.length).u32(this.plainBytes).u32(this.groups).u48(this.nextNumber)
     encodeItem(HEAD_KEY)
-    if (items.first() && this.#section === Section.Head) items.replace(item.buffer, 0, item.length)
-    else items.insert(item.buffer, 0, item.length)
+    return item
   }
 
   /** The number of nodes that hold the entries. Moves the cursor. O(leaves). */

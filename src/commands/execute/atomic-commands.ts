@@ -20,6 +20,7 @@ import type { Logger } from '../../lib/logger.ts'
 import { CacheError, type Done, failureOf } from '../../model/errors.ts'
 import { slotIn, slotOf } from '../../model/slot.ts'
 import { DATABASES, storedKey } from '../../model/stored-key.ts'
+import { Cost, work } from '../../model/work.ts'
 import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
 import { MAX_MEMORY_BYTES } from '../../scripting/index.ts'
 import { type Arguments, argumentsOf, readArguments } from '../arguments.ts'
@@ -31,7 +32,7 @@ import { type CommandTable, type ResolvedCommand, resolveCommand } from '../tabl
 import { keyAfter } from '../table/key-positions.ts'
 import { errorText, NO_ROOM_FOR_REPLY, outcomeBytes, writeCacheError } from '../table/outcome-reply.ts'
 import { CommandReply } from './command-reply.ts'
-import { isLong, LongCommand } from './long-command.ts'
+import { isLong, LongCommand, UNIT_PART_KEYS } from './long-command.ts'
 import { adaptTo } from './pipeline.ts'
 
 /**
@@ -111,8 +112,8 @@ export type AtomicDone = Done<readonly Buffer[] | null>
 export class AtomicCommands {
   readonly #table: CommandTable
   readonly #logger: Logger
-/** Encodes the replies of all units, each of them synchronously. */
-readonly #reply = new CommandReply()
+  /** Encodes the replies of all units, each of them synchronously. */
+  readonly #reply = new CommandReply()
 
   constructor(table: CommandTable, logger: Logger) {
     this.#table = table
@@ -263,9 +264,9 @@ readonly #reply = new CommandReply()
   #execute({ protocol, watches, commands }: Request, cache: Cache, unit: Omit<ScriptUnit, 'time'>): Result {
     for (const watch of watches) if (!unit.execute(requirement(watch)).requirementMet) return KEYS_CHANGED
     const reply = this.#reply.open(protocol)
-// Drop what an earlier exception may have left.
-reply.toBuffer()
-const time = { startedMs: null }
+    // Drop what an earlier exception may have left.
+    reply.toBuffer()
+    const time = { startedMs: null }
     let leftBytes = MAX_UNIT_RESULT_BYTES - commands.length * SHORT_REPLY_BYTES
     return Array.from(commands, ({ command, args, database, script }) => {
       let hasWritten = false
@@ -389,24 +390,27 @@ export function executeCommand(
   if (isLong(command, args)) {
     const long = new LongCommand(command, args, cache.limits)
     const partReply = new CommandReply(reply.protocol)
-    for (const part of long.inOrder()) {
-      executeCommand(command, part, execute, partReply.writer, cache)
-      if (!long.add(partReply.toOwnBuffer())) break
-      if (long.replyBytes > MAX_UNIT_RESULT_BYTES) throw new ReplyError(NO_ROOM_FOR_REPLY)
-    }
+    long.checkUnit(long.keys)
+    work.run(() => {
+      work.reserve(args.count * Cost.argument)
+      for (const part of long.inOrder(UNIT_PART_KEYS)) {
+        if (!command.writes) work.spend(part.count * Cost.key)
+        executeCommand(command, part, execute, partReply.writer, cache)
+        if (!long.add(partReply.toOwnBuffer())) break
+        if (long.replyBytes > MAX_UNIT_RESULT_BYTES) throw new ReplyError(NO_ROOM_FOR_REPLY)
+      }
+    })
     long.writeReply(reply)
   } else if (action.kind === 'atomic') {
     action.timeoutMs?.(args)
-    action.run(
-      args,
-      (operation) => {
-        const outcome = execute(operation)
-        if (outcome.error !== null) throw failureOf(outcome.error, outcome.length)
-        return outcome
-      },
-      reply,
-      cache,
-    )
+    const executeOrThrow: Execute = (operation) => {
+      work.spend(Cost.key)
+      const outcome = execute(operation)
+      if (outcome.error !== null) throw failureOf(outcome.error, outcome.length)
+      if (outcome.written) work.commit()
+      return outcome
+    }
+    work.run(() => action.run(args, executeOrThrow, reply, cache))
   } else if (action.kind === 'one') {
     const operation = new Operation()
     action.prepare(args, operation)

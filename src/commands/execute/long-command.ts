@@ -8,8 +8,9 @@
  */
 import type { Limits } from '../../cache/cache.ts'
 import { slotIn } from '../../model/slot.ts'
+import { Cost } from '../../model/work.ts'
 import { Arguments } from '../arguments.ts'
-import { ReplyError, wrongNumberOfArguments } from '../reply-error.ts'
+import { checkWork, ReplyError, wrongNumberOfArguments } from '../reply-error.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 
@@ -18,6 +19,11 @@ import type { ResolvedCommand } from '../table/command-table.ts'
  * command use more memory, and a lower number makes it need more round trips.
  */
 export const PART_KEYS = 4096
+
+/**
+ * The keys of a part within an atomic unit. With more, their objects outlive the young generation.
+ */
+export const UNIT_PART_KEYS = 128
 
 const COLON = 0x3a
 const STAR = 0x2a
@@ -34,6 +40,7 @@ export function isLong({ action, row }: ResolvedCommand, args: Arguments): boole
 export class LongCommand {
   readonly keys: number
   readonly #args: Arguments
+  readonly #writes: boolean
   /** The number of arguments for each key. */
   readonly #step: number
   /**
@@ -45,7 +52,7 @@ export class LongCommand {
   replyBytes = 0
 
   /** Validates all arguments before the first part is executed. Throws `ReplyError`. */
-  constructor({ name, row }: ResolvedCommand, args: Arguments, { maxKeyBytes, maxValueBytes }: Limits) {
+  constructor({ name, row, writes }: ResolvedCommand, args: Arguments, { maxKeyBytes, maxValueBytes }: Limits) {
     const step = row.keys[2]
     this.keys = (args.count - 1) / step
     if (!Number.isInteger(this.keys)) throw new ReplyError(wrongNumberOfArguments(name))
@@ -58,7 +65,13 @@ export class LongCommand {
         )
     }
     this.#args = args
+    this.#writes = writes
     this.#step = step
+  }
+
+  /** Throws `ReplyError` if the command may not write this many keys without a pause. */
+  checkUnit(keys: number): void {
+    if (this.#writes) checkWork((keys * Cost.write * (1 + this.#step)) / 2)
   }
 
   /**
@@ -72,9 +85,9 @@ export class LongCommand {
 
   /**
    * Splits the command into parts so that all keys of a slot are in the same part. A part has more
-   * than `PART_KEYS` keys only if they are all in one slot.
+   * than `PART_KEYS` keys only if they are all in one slot. Throws `ReplyError`.
    */
-  *bySlot(database: number): Generator<Arguments> {
+  bySlot(database: number): Generator<Arguments> {
     const args = this.#args
     const slots = new Map<number, number[]>()
     for (let key = 0, at = 1; key < this.keys; key++, at += this.#step) {
@@ -83,8 +96,13 @@ export class LongCommand {
       if (keys === undefined) slots.set(slot, [key])
       else keys.push(key)
     }
+    for (const keys of slots.values()) this.checkUnit(keys.length)
+    return this.#joined(slots.values())
+  }
+
+  *#joined(slots: Iterable<readonly number[]>): Generator<Arguments> {
     let part: number[] = []
-    for (const keys of slots.values()) {
+    for (const keys of slots) {
       if (part.length > 0 && part.length + keys.length > PART_KEYS) {
         yield this.#part(part)
         part = []

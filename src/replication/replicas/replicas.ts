@@ -81,6 +81,10 @@ export class Replicas {
     return this.#senders.values()
   }
 
+  overflowsBacklog(slot: number, bytes: number): boolean {
+    return this.#senders.values().some((sender) => sender.slots.has(slot) && sender.overflowsWith(bytes))
+  }
+
   get isAnyCongested(): boolean {
     for (const sender of this.#senders.values()) if (sender.isCongested) return true
     return false

@@ -281,6 +281,11 @@ export class ReplicationSender {
     return this.backlogBytes >= CONGESTED_BYTES && this.isOpen && this.silentMs(this.#clock.now()) < IN_SYNC_MS
   }
 
+  /** Whether `bytes` more would make the primary drop the backlog of a replica that responds. */
+  overflowsWith(bytes: number): boolean {
+    return this.backlogBytes + bytes > MAX_BACKLOG_BYTES && this.isOpen && !this.isSilent
+  }
+
   /**
    * The bytes that the replica can store without an eviction. While the replica does not respond,
    * the result is `Infinity`. Otherwise this primary would evict entries based on an outdated

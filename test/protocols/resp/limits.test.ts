@@ -2,6 +2,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Timer } from '../../../src/lib/clock.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
+import { ERRORS } from '../../../src/model/errors.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { SteppedClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
@@ -24,7 +25,7 @@ class RecordingClock extends SteppedClock {
 
 const MIB = 1024 * 1024
 const TOO_LARGE = '-ERR the reply would be over outputBufferLimitBytes (1048576)\r\n'
-const NO_ROOM = '-ERR The response would be over its limit, so the request was not executed.\r\n'
+const NO_ROOM = `-ERR ${ERRORS.RESPONSE_TOO_LARGE.meaning}\r\n`
 
 function bulk(value: string): string {
   return `$${value.length}\r\n${value}\r\n`

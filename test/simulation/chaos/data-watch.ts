@@ -293,7 +293,9 @@ function holds({ node }: Instance, entry: Entry): boolean {
 function textOf(entry: Entry): string {
   if (!isCollection(entry.kind)) return `${entry.valueBytes().subarray(0, 20)} (CRC ${crc32(entry.valueBytes())})`
   const isHash = entry.kind === ValueKind.Hash
-  const json = JSON.parse(showAsJson(entry.copy()).valueBytes().toString()) as object
+  const shown = entry.copy()
+  showAsJson(shown)
+  const json = JSON.parse(shown.valueBytes().toString()) as object
   return isHash ? Object.entries(json).sort().join() : JSON.stringify(json)
 }
 

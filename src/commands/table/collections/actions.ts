@@ -6,17 +6,20 @@
 
 import type { Execute } from '../../../cache/cache.ts'
 import { Flag, Op, Operation, type Outcome } from '../../../cache/operation.ts'
+import { MAX_UNIT_RESULT_BYTES } from '../../../cache/response-room.ts'
 import {
+  buildCollection,
   type CommandCode,
-  createCollection,
   ElementSource,
   StringReader,
   stringBytes,
   writesCollection,
 } from '../../../collections/index.ts'
 import type { Entry, ValueKind } from '../../../model/entry.ts'
-import { CacheError, ERRORS } from '../../../model/errors.ts'
+import { CacheError, ERRORS, failureOf } from '../../../model/errors.ts'
+import type { CollectionKind } from '../../../model/item.ts'
 import type { EventCode } from '../../../model/key-event.ts'
+import { Cost, work } from '../../../model/work.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
@@ -27,6 +30,8 @@ import { CommandWriter } from './command-writer.ts'
 const KEY_AT = 1
 /** Limit for the timeout of a blocking command. As in Redis, the end time must fit in 63 bits. */
 export const MAX_TIMEOUT_MS: number = 2 ** 63 - 2 ** 42
+/** A string is longer by at least this much in RESP than in a collection. */
+const LEAST_FRAME_BYTES = 3
 const NO_ITEMS: readonly Buffer[] = []
 const strings = new StringReader()
 /**
@@ -99,7 +104,7 @@ export function sourceAt(args: Arguments, execute: Execute, i: number, kinds: re
 }
 
 /**
- * Builds a new collection with the collection command `code`, and stores it under the key in
+ * Builds a new collection from its encoded `items`, and stores it under the key in
  * argument `i`, replacing any old value. If the collection is empty, the key is deleted instead.
  * Returns the number of items. `event` is the keyspace event to report for the write. For use
  * within an atomic command.
@@ -108,11 +113,11 @@ export function storeCollection(
   execute: Execute,
   args: Arguments,
   i: number,
-  code: CommandCode,
-  strings: Buffer,
+  kind: CollectionKind,
+  items: Buffer,
   event: EventCode,
 ): number {
-  const { buffer, start, end, kind, length } = createCollection(code, strings)
+  const { buffer, start, end, length } = buildCollection(kind, items)
   const operation = on(new Operation(), length === 0 ? Op.Delete : Op.Set, args, i)
   if (length > 0) {
     operation.setValue(buffer, start, end).kind = kind
@@ -120,6 +125,15 @@ export function storeCollection(
   }
   execute(operation)
   return length
+}
+
+/**
+ * Must precede a reply that an atomic command has computed, with `count` encoded strings of `bytes`
+ * in total. Throws `CacheError` if the reply is too long, or exceeds the work budget.
+ */
+export function affordReply(count: number, bytes: number): void {
+  if (bytes + count * LEAST_FRAME_BYTES > MAX_UNIT_RESULT_BYTES) throw failureOf('RESPONSE_TOO_LARGE', bytes)
+  work.reserve(count * Cost.reply + bytes * Cost.sentByte)
 }
 
 function codeOf(command: CommandCode): Op {

@@ -2,15 +2,15 @@
 import type { Execute } from '../../../cache/cache.ts'
 import { Operation } from '../../../cache/operation.ts'
 import {
+  type Combine,
+  countCommon,
   differenceOf,
   type ElementSource,
   intersectionOf,
-  type ScoredElement,
   SetCommand,
+  StringReader,
   unionOf,
-  writeString,
 } from '../../../collections/index.ts'
-import { ByteWriter } from '../../../lib/bytes.ts'
 import { ValueKind } from '../../../model/item.ts'
 import { EventCode } from '../../../model/key-event.ts'
 import type { Arguments } from '../../arguments.ts'
@@ -18,13 +18,8 @@ import { ReplyError } from '../../reply-error.ts'
 import { countArgument } from '../arguments/integer-argument.ts'
 import { ALL_KEYS, COUNTED_KEYS, MOVED_KEYS, reads } from '../builders.ts'
 import type { AtomicCommand, CommandRow } from '../command.ts'
-import { prepareStrings, runCommand, sourceAt, storeCollection } from './actions.ts'
+import { affordReply, prepareStrings, replyNext, runCommand, sourceAt, storeCollection } from './actions.ts'
 import { limitOption } from './several-keys.ts'
-
-type Combine = (sources: readonly ElementSource[]) => ScoredElement[]
-
-const intersect: Combine = (sources) => intersectionOf(sources, Math.min)
-const unite: Combine = (sources) => unionOf(sources, Math.min)
 
 /** Returns the sets in arguments `first` to `last`. */
 function setsAt(args: Arguments, execute: Execute, first: number, last: number): ElementSource[] {
@@ -33,18 +28,18 @@ function setsAt(args: Arguments, execute: Execute, first: number, last: number):
 
 function replies(combine: Combine): AtomicCommand['run'] {
   return (args, execute, reply) => {
-    const elements = combine(setsAt(args, execute, 1, args.count - 1))
-    reply.set(elements.length)
-    for (const { element } of elements) reply.bulk(Buffer.from(element, 'latin1'))
+    const elements = new StringReader(combine(setsAt(args, execute, 1, args.count - 1), null))
+    const count = elements.count()
+    affordReply(count, elements.remainingBytes)
+    reply.set(count)
+    while (elements.hasMore) replyNext(reply, elements)
   }
 }
 
 function stores(combine: Combine, event: EventCode): AtomicCommand['run'] {
   return (args, execute, reply) => {
-    const strings = new ByteWriter()
-    for (const { element } of combine(setsAt(args, execute, 2, args.count - 1)))
-      writeString(strings, Buffer.from(element, 'latin1'))
-    reply.integer(storeCollection(execute, args, 1, SetCommand.Add, strings.view(), event))
+    const elements = combine(setsAt(args, execute, 2, args.count - 1), null)
+    reply.integer(storeCollection(execute, args, 1, ValueKind.Set, elements, event))
   }
 }
 
@@ -52,7 +47,7 @@ const countIntersection: AtomicCommand['run'] = (args, execute, reply) => {
   const last = 1 + Number(countArgument(args, 1, 'ERR numkeys should be greater than 0', 1))
   if (last >= args.count) throw new ReplyError("ERR Number of keys can't be greater than number of args")
   const limit = limitOption(args, last + 1)
-  reply.integer(intersectionOf(setsAt(args, execute, 2, last), Math.min, limit).length)
+  reply.integer(countCommon(setsAt(args, execute, 2, last), limit))
 }
 
 const move: AtomicCommand['run'] = (args, execute, reply) => {
@@ -94,7 +89,7 @@ export const SET_OPERATION_COMMANDS: readonly CommandRow[] = [
     name: 'SINTER',
     summary: 'Returns the members that all sets have.',
     complexity: 'O(N*M) with the size of the smallest set and the number of sets.',
-    action: { kind: 'atomic', run: replies(intersect) },
+    action: { kind: 'atomic', run: replies(intersectionOf) },
   },
   {
     name: 'SINTERCARD',
@@ -114,21 +109,21 @@ export const SET_OPERATION_COMMANDS: readonly CommandRow[] = [
     name: 'SINTERSTORE',
     summary: 'Stores the members that all sets have as a new set. Returns their number.',
     complexity: 'O(N*M) with the size of the smallest set and the number of sets.',
-    action: { kind: 'atomic', run: stores(intersect, EventCode.SetIntersection) },
+    action: { kind: 'atomic', run: stores(intersectionOf, EventCode.SetIntersection) },
   },
   {
     ...READ,
     name: 'SUNION',
     summary: 'Returns the members of all sets.',
     complexity: 'O(N) with the number of members in all sets.',
-    action: { kind: 'atomic', run: replies(unite) },
+    action: { kind: 'atomic', run: replies(unionOf) },
   },
   {
     ...STORE,
     name: 'SUNIONSTORE',
     summary: 'Stores the members of all sets as a new set. Returns their number.',
     complexity: 'O(N) with the number of members in all sets.',
-    action: { kind: 'atomic', run: stores(unite, EventCode.SetUnion) },
+    action: { kind: 'atomic', run: stores(unionOf, EventCode.SetUnion) },
   },
   {
     ...READ,

@@ -6,19 +6,29 @@
  */
 import type { Execute } from '../../../cache/cache.ts'
 import { Flag, Op, Operation } from '../../../cache/operation.ts'
-import { Collection, HashCommand, ListCommand, MAX_RESULT_BYTES, writeString } from '../../../collections/index.ts'
-import { ByteWriter } from '../../../lib/bytes.ts'
+import {
+  Collection,
+  contentStart,
+  doubleAt,
+  HashCommand,
+  ItemBuffer,
+  sortItems,
+  stringEnd,
+} from '../../../collections/index.ts'
+import { copyBytes, NO_BYTES } from '../../../lib/bytes.ts'
+import { Entry } from '../../../model/entry.ts'
 import { CacheError, ERRORS } from '../../../model/errors.ts'
 import { ValueKind } from '../../../model/item.ts'
 import { EventCode } from '../../../model/key-event.ts'
 import { slotIn } from '../../../model/slot.ts'
+import { Cost, work } from '../../../model/work.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import { parseDouble } from '../arguments/double-argument.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { ONE_KEY, on, reads } from '../builders.ts'
 import type { AtomicCommand, CommandRow } from '../command.ts'
-import { prepareStrings, resultsOf, storeCollection } from './actions.ts'
+import { affordReply, prepareStrings, resultsOf, storeCollection, writeStrings } from './actions.ts'
 
 const OTHER_SLOT =
   'ERR BY and GET options of SORT denied in cluster mode when keys formed by the pattern may be in different slots. ' +
@@ -58,32 +68,48 @@ function optionsOf(args: Arguments, mayStore: boolean): Options {
   return options
 }
 
-/** Returns the value that a BY or GET pattern yields for an element. The strings are latin1. */
-type Lookup = (element: string) => string | null
+/**
+ * Returns the value that a BY or GET pattern yields for the element at `buffer[at]`. It is valid
+ * until the next lookup.
+ */
+type Lookup = (buffer: Buffer, at: number) => Entry | null
+
+const found = new Entry()
+const itself: Lookup = (buffer, at) => found.setValue(buffer, contentStart(buffer, at), stringEnd(buffer, at))
+const nothing: Lookup = () => null
 
 /** Returns the lookup for a BY or GET pattern. It reads a key, or with `->` a field of a hash. */
 function lookupOf(pattern: string, args: Arguments, execute: Execute, mayRead: (key: Buffer) => boolean): Lookup {
-  if (pattern === '#') return (element) => element
+  if (pattern === '#') return itself
   const star = pattern.indexOf('*')
-  if (star < 0) return () => null
+  if (star < 0) return nothing
+  work.spend(Cost.record)
   const arrow = pattern.indexOf('->', star + 1)
   const field = arrow < 0 ? '' : pattern.slice(arrow + 2)
   const rest = pattern.slice(star + 1, field === '' ? undefined : arrow)
-  return (element) => {
-    const key = Buffer.from(pattern.slice(0, star) + element + rest, 'latin1')
+  const affixes = Buffer.from(pattern.slice(0, star) + rest, 'latin1')
+  return (elements, at) => {
+    const from = contentStart(elements, at)
+    const length = stringEnd(elements, at) - from
+    work.spend((pattern.length + length) * Cost.byte)
+    const key = Buffer.allocUnsafe(affixes.length + length)
+    copyBytes(affixes, 0, star, key, 0)
+    copyBytes(elements, from, from + length, key, star)
+    copyBytes(affixes, star, affixes.length, key, star + length)
     if (!mayRead(key)) throw new ReplyError(OTHER_SLOT)
     try {
       const operation = new Operation().reset(Op.Get).setKey(key)
-      if (field === '') return execute(operation).entry?.valueBytes().toString('latin1') ?? null
+      if (field === '') return execute(operation).entry
       const outcome = execute(
         prepareStrings(args, operation, 1, HashCommand.Get, Buffer.from(field, 'latin1')).setKey(key),
       )
       const { isNull, buffer, start, end } = resultsOf(outcome).next()
-      return isNull ? null : buffer.toString('latin1', start, end)
+      return isNull ? null : found.setValue(buffer, start, end)
     } catch (error) {
+      if (!(error instanceof CacheError) || error.code === 'CROSS_SLOT' || error.code === 'COMMAND_TOO_COSTLY')
+        throw error
       // As in Redis, a key with the wrong type for the pattern is treated as missing.
-      if (error instanceof CacheError && error.code !== 'CROSS_SLOT') return null
-      throw error
+      return null
     }
   }
 }
@@ -98,35 +124,58 @@ function sourceOf(args: Arguments, execute: Execute): Collection {
   return collection.open(entry.value, entry.valueStart, entry.valueEnd)
 }
 
-/** Returns the elements at the positions `[from, to)`. */
-function elementsOf({ buffer, items }: Collection, from: number, to: number): string[] {
-  const elements: string[] = []
-  for (let more = from < to && items.seek(from); more && from + elements.length < to; more = items.next())
-    elements.push(buffer.toString('latin1', items.keyStart, items.keyEnd))
-  return elements
-}
-
-function compare<T extends string | number>(one: T, other: T): number {
-  return one < other ? -1 : one > other ? 1 : 0
+/** Returns where the elements with an index in `[from, to)` are in the collection's buffer. */
+function positionsOf({ items }: Collection, from: number, to: number): Uint32Array {
+  const positions = work.integers(to - from)
+  let i = 0
+  items.visit(from, to, false, (at) => {
+    positions[i++] = at
+    return true
+  })
+  return positions
 }
 
 /**
- * Sorts the elements of SORT by their weights. `weightOf` returns the weight of an element as text.
- * Weights are compared as strings if `isAlpha` is true, and as numbers otherwise.
+ * Returns the positions of all elements, sorted by their weights. Weights are compared as strings
+ * if `isAlpha` is true, and as numbers otherwise.
  */
-function inOrder(elements: readonly string[], isAlpha: boolean, weightOf: Lookup): string[] {
-  const weighed = elements.map((element) => {
-    const text = weightOf(element)
-    // Prefix each existing weight with `+`, so that a missing weight (the empty string) sorts
-    // before all others, even before an empty value.
-    return { element, weight: isAlpha ? (text === null ? '' : `+${text}`) : numberOf(text ?? '') }
-  })
-  weighed.sort((one, other) => compare(one.weight, other.weight) || (isAlpha ? 0 : compare(one.element, other.element)))
-  return weighed.map(({ element }) => element)
+function inOrder(source: Collection, isAlpha: boolean, weightOf: Lookup): Uint32Array {
+  const { buffer, length } = source
+  const numbers = work.doubles(length)
+  const positions = positionsOf(source, 0, length)
+  if (isAlpha && weightOf !== itself) {
+    // Sort the weights, each followed by the position of its element. Missing weights come first.
+    const weights = new ItemBuffer()
+    for (let i = 0; i < length; i++) {
+      const at = positions[i] as number
+      const weight = weightOf(buffer, at)
+      numbers[i] = weight === null ? 0 : 1
+      positions[i] = weights.end
+      addValue(weights, weight)
+      weights.addDouble(at)
+    }
+    sortItems(weights.buffer, positions, numbers)
+    for (let i = 0; i < length; i++)
+      positions[i] = doubleAt(weights.buffer, stringEnd(weights.buffer, positions[i] as number))
+    work.free(weights.buffer)
+  } else {
+    for (let i = 0; !isAlpha && i < length; i++) numbers[i] = numberOf(weightOf(buffer, positions[i] as number))
+    sortItems(buffer, positions, numbers)
+  }
+  work.free(numbers)
+  return positions
 }
 
-function numberOf(text: string): number {
-  const value = text === '' ? 0 : parseDouble(Buffer.from(text, 'latin1'), 0, text.length)
+/** Adds a missing value as an empty string. */
+function addValue(values: ItemBuffer, entry: Entry | null): void {
+  if (entry === null) values.addString(NO_BYTES, 0, 0)
+  else values.addString(entry.value, entry.valueStart, entry.valueEnd)
+}
+
+function numberOf(weight: Entry | null): number {
+  if (weight === null || weight.valueStart === weight.valueEnd) return 0
+  work.spend((weight.valueEnd - weight.valueStart) * Cost.visit)
+  const value = parseDouble(weight.value, weight.valueStart, weight.valueEnd)
   if (value === null) throw new ReplyError(NOT_A_NUMBER)
   return value
 }
@@ -138,41 +187,33 @@ function sorts(mayStore: boolean): AtomicCommand['run'] {
     const slot = slotOf(args.bytes(1))
     const isOneSlot = storeAt === 0 || slotOf(args.bytes(storeAt)) === slot
     const mayRead = (key: Buffer): boolean => cache.cluster.alone || (isOneSlot && slotOf(key) === slot)
-    let bytes = 0
-    const lookup = (pattern: string): Lookup => {
-      const find = lookupOf(pattern, args, execute, mayRead)
-      return (element) => {
-        const found = find(element)
-        bytes += found?.length ?? 0
-        if (bytes > MAX_RESULT_BYTES) throw new CacheError('MESSAGE_TOO_LARGE', ERRORS.MESSAGE_TOO_LARGE.meaning)
-        return found
-      }
-    }
+    const lookup = (pattern: string): Lookup => lookupOf(pattern, args, execute, mayRead)
     const source = sourceOf(args, execute)
-    const { length } = source
+    const { buffer, length } = source
     const first = Math.min(length, Math.max(start, 0))
     const end = count < 0 ? length : Math.min(length, first + count)
     const [from, to] = isDescending ? [length - end, length - first] : [first, end]
     const isConstant = by !== null && !by.includes('*')
-    const weightOf: Lookup = by === null || isConstant ? (element) => element : lookup(by)
+    const weightOf = by === null || isConstant ? itself : lookup(by)
     const chosen =
       isConstant && source.kind !== ValueKind.Set
-        ? elementsOf(source, from, to)
-        : inOrder(elementsOf(source, 0, length), isAlpha || isConstant, weightOf).slice(from, to)
+        ? positionsOf(source, from, to)
+        : inOrder(source, isAlpha || isConstant, weightOf).subarray(from, to)
     if (isDescending) chosen.reverse()
-    const lookups = get.map(lookup)
-    const values = lookups.length === 0 ? chosen : chosen.flatMap((element) => lookups.map((lookup) => lookup(element)))
-    if (storeAt === 0) {
-      reply.array(values.length)
-      for (const value of values) {
-        if (value === null) reply.nil()
-        else reply.bulk(Buffer.from(value, 'latin1'))
+    const lookups = get.length === 0 ? [itself] : get.map(lookup)
+    const values = new ItemBuffer()
+    for (const at of chosen) {
+      for (const valueAt of lookups) {
+        work.spend(Cost.probe)
+        const value = valueAt(buffer, at)
+        if (value === null && storeAt === 0) values.addNull()
+        else addValue(values, value)
       }
-      return
     }
-    const strings = new ByteWriter()
-    for (const value of values) writeString(strings, Buffer.from(value ?? '', 'latin1'))
-    reply.integer(storeCollection(execute, args, storeAt, ListCommand.PushRight, strings.view(), EventCode.SortStore))
+    if (storeAt === 0) {
+      affordReply(chosen.length * lookups.length, values.end)
+      writeStrings(reply, values.reader())
+    } else reply.integer(storeCollection(execute, args, storeAt, ValueKind.List, values.view(), EventCode.SortStore))
   }
 }
 

@@ -1,30 +1,33 @@
 /** Commands on several sorted sets. Sets can be sources too: their elements have the score 1. */
 import type { Execute } from '../../../cache/cache.ts'
 import {
-  AddOption,
   type Aggregate,
+  type Combine,
+  contentStart,
+  countCommon,
   differenceOf,
+  doubleAt,
   type ElementSource,
   intersectionOf,
   RangeBy,
   RangeOption,
-  type ScoredElement,
   SortedSetCommand,
   type StringReader,
+  sortedPositions,
+  stringEnd,
   unionOf,
-  writeDouble,
-  writeString,
 } from '../../../collections/index.ts'
-import { ByteWriter } from '../../../lib/bytes.ts'
 import { ValueKind } from '../../../model/item.ts'
 import { EventCode } from '../../../model/key-event.ts'
+import { Cost, work } from '../../../model/work.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import { doubleArgument } from '../arguments/double-argument.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { COUNTED_KEYS, KEYS_BEFORE_LAST, ONE_KEY, reads, TWO_KEYS, updates } from '../builders.ts'
 import type { AtomicCommand, CommandRow } from '../command.ts'
-import { blocks, replyNext, runCommand, sourceAt, storeCollection } from './actions.ts'
+import { affordReply, blocks, replyNext, runCommand, sourceAt, storeCollection } from './actions.ts'
+import { SCORE_BYTES } from './command-writer.ts'
 import { limitOption, popFirst, popOptions } from './several-keys.ts'
 import { writeScore, writeScored } from './sorted-set.ts'
 import { rangeArguments } from './sorted-set-range.ts'
@@ -46,10 +49,9 @@ function sourcesAt(args: Arguments, execute: Execute, countAt: number, command: 
   )
 }
 
-type Combine = (sources: readonly ElementSource[], aggregate: Aggregate) => ScoredElement[]
-
 interface Combination {
-  readonly elements: ScoredElement[]
+  /** The encoded elements and scores, in no particular order. */
+  readonly elements: Buffer
   readonly hasScores: boolean
 }
 
@@ -85,11 +87,16 @@ function replies(combine: Combine, command: string): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const { elements, hasScores } = combinationOf(args, execute, 1, combine, command)
     const isFlat = !hasScores || reply.protocol === 2
-    reply.array(hasScores && isFlat ? 2 * elements.length : elements.length)
-    for (const { element, score } of elements) {
+    const positions = sortedPositions(elements, true)
+    const count = positions.length
+    work.reserve(count * (Cost.probe + (hasScores ? Cost.number : 0)))
+    affordReply(count, elements.length - count * SCORE_BYTES)
+    reply.array(hasScores && isFlat ? 2 * count : count)
+    for (const at of positions) {
+      const end = stringEnd(elements, at)
       if (!isFlat) reply.array(2)
-      reply.bulk(Buffer.from(element, 'latin1'))
-      if (hasScores) reply.double(score)
+      reply.bulk(elements, contentStart(elements, at), end)
+      if (hasScores) reply.double(doubleAt(elements, end))
     }
   }
 }
@@ -97,13 +104,7 @@ function replies(combine: Combine, command: string): AtomicCommand['run'] {
 function stores(combine: Combine, command: string, event: EventCode): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const { elements } = combinationOf(args, execute, 2, combine, command)
-    const strings = new ByteWriter()
-    writeString(strings, Buffer.from(String(AddOption.InOrder)))
-    for (const { element, score } of elements) {
-      writeString(strings, Buffer.from(element, 'latin1'))
-      writeDouble(strings, score)
-    }
-    reply.integer(storeCollection(execute, args, 1, SortedSetCommand.Add, strings.view(), event))
+    reply.integer(storeCollection(execute, args, 1, ValueKind.SortedSet, elements, event))
   }
 }
 
@@ -117,15 +118,12 @@ const storeRange: AtomicCommand['run'] = (args, execute, reply) => {
     Number(options) | RangeOption.WithScores,
     ...range,
   )
-  const strings = new ByteWriter()
-  writeString(strings, Buffer.from(String((Number(options) & RangeOption.Reversed) === 0 ? AddOption.InOrder : 0)))
-  strings.raw(elements.rest())
-  reply.integer(storeCollection(execute, args, 1, SortedSetCommand.Add, strings.view(), EventCode.SortedSetRange))
+  reply.integer(storeCollection(execute, args, 1, ValueKind.SortedSet, elements.rest(), EventCode.SortedSetRange))
 }
 
 const countIntersection: AtomicCommand['run'] = (args, execute, reply) => {
   const sources = sourcesAt(args, execute, 1, 'zintercard')
-  reply.integer(intersectionOf(sources, Math.min, limitOption(args, 2 + sources.length)).length)
+  reply.integer(countCommon(sources, limitOption(args, 2 + sources.length)))
 }
 
 /**

@@ -1,12 +1,14 @@
 /** DUMP and RESTORE, in the format of Redis: see `rdb-value.ts`. */
 import { Flag, Op, Operation } from '../../../cache/operation.ts'
 import { MalformedError } from '../../../lib/bytes.ts'
+import { Cost, MAX_WORK_NS, TOO_COSTLY, work } from '../../../model/work.ts'
 import { type Arguments, PAYLOAD_AT } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import { AT_MILLISECOND, MILLISECONDS_FROM_NOW, setExpiry } from '../arguments/expiry-argument.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { ONE_KEY, on, reads, writes } from '../builders.ts'
 import type { AtomicCommand, CommandRow } from '../command.ts'
+import { errorText } from '../outcome-reply.ts'
 import { dumpValue, hasChecksum, type LoadedValue, loadValue } from './rdb-value.ts'
 
 const TTL_AT = 2
@@ -29,6 +31,9 @@ const restore: AtomicCommand['run'] = (args, execute, reply, cache) => {
   const ttl = integerArgument(args, TTL_AT)
   if (ttl < 0) throw new ReplyError('ERR Invalid TTL value, must be >= 0')
   const payload = args.bytes(PAYLOAD_AT)
+  // Building a collection takes longer than dumping it, and no dump should be refused.
+  work.extend(MAX_WORK_NS)
+  work.spend(payload.length * Cost.byte)
   if (!hasChecksum(payload)) throw new ReplyError('ERR DUMP payload version or checksum are wrong')
   const { kind, value } = load(payload, cache.limits.maxValueBytes)
   on(operation, Op.Set, args, 1).setValue(value).kind = kind
@@ -74,7 +79,8 @@ export const DUMP_COMMANDS: readonly CommandRow[] = [
       },
       writeReply: (reply, { entry }) => {
         if (entry === null) reply.nil()
-        else reply.bulk(dumpValue(entry))
+        else if (work.attempt(() => reply.bulk(dumpValue(entry))) === TOO_COSTLY)
+          reply.error(errorText(TOO_COSTLY, Op.Get))
       },
     },
   },
@@ -86,7 +92,7 @@ export const DUMP_COMMANDS: readonly CommandRow[] = [
     group: 'generic',
     categories: ['dangerous'],
     summary:
-      'Stores a value that DUMP returned, also that of a Redis server. A `ttl` of 0 is none. IDLETIME and FREQ have no effect. A collection may have 250,000 elements, or half as many pairs. A stream may have about 20,000 entries, and a pending entry counts as two more.',
+      'Stores a value that DUMP returned, also that of a Redis server. A `ttl` of 0 is none. IDLETIME and FREQ have no effect.',
     since: '2.6.0',
     complexity: 'O(N) with the size of the value.',
     syntax: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',

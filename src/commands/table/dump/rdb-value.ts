@@ -9,28 +9,28 @@
  */
 
 import {
-  buildStream,
+  type BuiltCollection,
+  buildCollection,
   Collection,
-  type CommandCode,
-  createCollection,
+  checkItems,
   Groups,
-  HashCommand,
-  ListCommand,
+  ItemBuffer,
   MAX_COLLECTION_BYTES,
-  SetCommand,
-  SortedSetCommand,
   Stream,
+  StreamBuilder,
   StringReader,
-  writeDouble,
-  writeString,
+  stringEnd,
 } from '../../../collections/index.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../lib/bytes.ts'
 import { tableOf } from '../../../lib/codes.ts'
 import { type Entry, isCollection, ValueKind } from '../../../model/entry.ts'
-import { readIntset, readListpack, readZiplist } from '../../../rdb/compact-lists.ts'
+import type { CollectionKind } from '../../../model/item.ts'
+import { Cost, work } from '../../../model/work.ts'
+import { type Each, readIntset, readListpack, readZiplist } from '../../../rdb/compact-lists.ts'
 import { Crc64, crc64 } from '../../../rdb/crc64.ts'
 import {
-  readStream,
+  readStreamEnd,
+  readStreamEntries,
   STREAM_TYPES,
   writeConsumerStart,
   writeGroupStart,
@@ -38,22 +38,9 @@ import {
   writeStreamEnd,
   writeStreamNode,
 } from '../../../rdb/stream.ts'
-import { readLength, readString, writeLength, writeRdbString } from '../../../rdb/strings.ts'
+import { readLength, readString, SHORT_STRING_BYTES, writeLength, writeRdbString } from '../../../rdb/strings.ts'
 import { ReplyError } from '../../reply-error.ts'
 import { LOWEST_ID } from '../arguments/stream-id-argument.ts'
-
-/**
- * The limit for the number of items in one value of RESTORE. The limit is needed because a value is
- * loaded in one event-loop turn, and a few compressed bytes can stand for millions of items. Each
- * field, value and score counts as one item. `jackdaw import` stores a larger value in parts.
- */
-export const MAX_LOADED_ITEMS = 250_000
-/**
- * Parts of a stream's consumer groups take longer to load than ordinary items. So each group, each
- * consumer, and each of the two records of a pending entry counts as this many items toward the
- * item limit of RESTORE.
- */
-const GROUP_PART_ITEMS = 10
 
 const VERSION = 8
 const STREAM_VERSION = 9
@@ -99,9 +86,17 @@ const WRITTEN_TYPES = tableOf(ValueKind, {
  */
 export const PART_BYTES: number = 16 * 1024
 
-/** Returns the value of an entry as DUMP does. O(n). */
+/**
+ * Returns the value of an entry as DUMP does. The bytes belong to the work budget, and are valid
+ * until the command ends. O(n).
+ */
 export function dumpValue(entry: Entry): Buffer {
-  return Buffer.concat([...dumpInParts(entry)])
+  const dumped = new ItemBuffer(entry.bytes + 2 * FOOTER_BYTES)
+  for (const part of dumpInParts(entry)) {
+    work.reserve(part.length * 2 * Cost.byte)
+    dumped.addEncoded(part, 0, part.length)
+  }
+  return dumped.view()
 }
 
 /**
@@ -148,16 +143,25 @@ export function* dumpInParts({ kind, value, valueStart, valueEnd }: Entry): Gene
  */
 function* dumpStream(stream: Stream, writer: () => ByteWriter): Generator<void, void, undefined> {
   writeLength(writer(), stream.length)
-  for (let more = stream.first(); more; more = stream.next())
-    yield writeStreamNode(writer(), stream.entry.id, new StringReader(stream.entry.fields()).all())
+  const words = new StringReader()
+  const visitFields = (each: Each): void => {
+    for (words.rewind(); words.hasMore; ) each(words.buffer, words.next().start, words.end)
+  }
+  for (let more = stream.first(); more; more = stream.next()) {
+    const fields = stream.entry.fields()
+    yield writeStreamNode(
+      writer(),
+      { id: stream.entry.id, visitFields },
+      words.over(fields, 0, fields.length).count() / 2,
+    )
+  }
   writeStreamEnd(writer(), stream, stream.first() ? stream.entry.id : LOWEST_ID)
   const groups = new Groups(stream)
   for (const group of groups.all()) {
     yield writeGroupStart(writer(), group, group.pending)
     for (const pending of groups.pendingOf(group)) yield writePendingEntry(writer(), pending)
-    const consumers = groups.consumersOf(group)
-    writeLength(writer(), consumers.length)
-    for (const consumer of consumers) {
+    writeLength(writer(), groups.countConsumers(group))
+    for (const consumer of groups.consumersOf(group)) {
       yield writeConsumerStart(writer(), consumer.name, consumer.seenMs, consumer.pending)
       for (const id of groups.idsOf(consumer)) yield void writer().raw(id)
     }
@@ -177,8 +181,8 @@ export interface LoadedValue {
 }
 
 /**
- * Parses a value in the format of DUMP. Throws `MalformedError` for invalid data, and `ReplyError`
- * if there are too many items or an item is longer than `maxItemBytes`. O(n).
+ * Parses a value in the format of DUMP. Throws `MalformedError` for invalid data, `ReplyError` if
+ * an item is longer than `maxItemBytes`, and `CacheError` if the work budget is exceeded. O(n).
  */
 export function loadValue(payload: Buffer, maxItemBytes: number = MAX_COLLECTION_BYTES): LoadedValue {
   const loader = new ValueLoader(new ByteReader(payload, 0, payload.length - FOOTER_BYTES), maxItemBytes)
@@ -191,17 +195,12 @@ export function loadValue(payload: Buffer, maxItemBytes: number = MAX_COLLECTION
 
 class ValueLoader {
   readonly reader: ByteReader
-  /**
-   * The items that have been read from the dumped value, encoded as the arguments of the collection
-   * command that will add them to the new collection.
-   */
-  readonly #items = new ByteWriter()
+  readonly #items = new ItemBuffer()
   /**
    * The remaining budget, in bytes, for the decompressed strings of the value being restored.
    * Limiting the size of the payload is not enough, because compressed strings can expand greatly.
    */
   #bytesLeft = MAX_COLLECTION_BYTES
-  #itemsLeft = MAX_LOADED_ITEMS
   readonly #maxItemBytes: number
 
   constructor(reader: ByteReader, maxItemBytes: number) {
@@ -212,7 +211,7 @@ class ValueLoader {
   collection(type: number): LoadedValue {
     const { buffer, start, end, kind, length } = STREAM_TYPES.includes(type)
       ? this.#readStream(type)
-      : createCollection(this.#readItems(type), this.#items.view())
+      : this.#build(this.#readItems(type))
     if (length === 0) throw new MalformedError('the collection is empty')
     return { kind, value: buffer.subarray(start, end) }
   }
@@ -221,73 +220,65 @@ class ValueLoader {
     return readString(this.reader, this.#spend)
   }
 
-  /**
-   * Reads the items of a collection into `#items`. Returns the collection command that adds them.
-   */
-  #readItems(type: number): CommandCode {
+  #build(kind: CollectionKind): BuiltCollection {
+    checkItems(kind, this.#items)
+    return buildCollection(kind, this.#items.view())
+  }
+
+  /** Reads the items of a collection into `#items`, and returns its kind. */
+  #readItems(type: number): CollectionKind {
     switch (type) {
       case TYPE_LIST:
         this.#strings(this.#length())
-        return ListCommand.PushRight
+        return ValueKind.List
       case TYPE_LIST_ZIPLIST:
         readZiplist(this.string(), this.#add)
-        return ListCommand.PushRight
+        return ValueKind.List
       case TYPE_QUICKLIST:
         for (let left = this.#length(); left > 0; left--) readZiplist(this.string(), this.#add)
-        return ListCommand.PushRight
+        return ValueKind.List
       case TYPE_QUICKLIST_2:
         for (let left = this.#length(); left > 0; left--) {
           if (this.#length() === PLAIN_NODE) this.#strings(1)
           else readListpack(this.string(), this.#add)
         }
-        return ListCommand.PushRight
+        return ValueKind.List
       case TYPE_SET:
         this.#strings(this.#length())
-        return SetCommand.Add
+        return ValueKind.Set
       case TYPE_SET_INTSET:
         readIntset(this.string(), this.#add)
-        return SetCommand.Add
+        return ValueKind.Set
       case TYPE_SET_LISTPACK:
         readListpack(this.string(), this.#add)
-        return SetCommand.Add
+        return ValueKind.Set
       case TYPE_HASH:
         this.#strings(2 * this.#length())
-        return HashCommand.Set
+        return ValueKind.Hash
       case TYPE_HASH_ZIPLIST:
         readZiplist(this.string(), this.#add)
-        return HashCommand.Set
+        return ValueKind.Hash
       case TYPE_HASH_LISTPACK:
         readListpack(this.string(), this.#add)
-        return HashCommand.Set
+        return ValueKind.Hash
       default:
         this.#readScored(type)
-        return SortedSetCommand.Add
+        return ValueKind.SortedSet
     }
   }
 
-  #readStream(type: number): Collection {
-    const stream = readStream(this.reader, type, {
-      allowBytes: this.#spend,
-      allowItem: () => this.#countItem(),
-      allowGroupPart: () => this.#countItem(GROUP_PART_ITEMS),
-    })
-    const entries: { id: Buffer; fields: Buffer }[] = []
-    const fields = new ByteWriter()
-    let next = stream.next()
-    for (; !next.done; next = stream.next()) {
-      fields.reset()
-      for (const word of next.value.fields) {
-        this.#checkItem(word.length)
-        writeString(fields, word)
-      }
-      entries.push({ id: next.value.id, fields: fields.toBuffer() })
+  #readStream(type: number): BuiltCollection {
+    const stream = new StreamBuilder()
+    for (const { id, visitFields } of readStreamEntries(this.reader, this.#spend)) {
+      this.#items.end = 0
+      visitFields(this.#add)
+      stream.entry(id, this.#items.view())
     }
-    return buildStream({ ...next.value, entries })
+    readStreamEnd(this.reader, type, this.#spend, stream)
+    return stream.finish()
   }
 
-  /** Reads the elements and scores of a sorted set, as arguments of `SortedSetCommand.Add`. */
   #readScored(type: number): void {
-    writeString(this.#items, Buffer.from('0'))
     let isScore = false
     const add = (bytes: Buffer, start: number, end: number): void => {
       if (isScore) this.#score(bytes.toString('latin1', start, end))
@@ -298,19 +289,19 @@ class ValueLoader {
     else if (type === TYPE_SORTED_SET_ZIPLIST) readZiplist(this.string(), add)
     else if (type === TYPE_SORTED_SET || type === TYPE_OLD_SORTED_SET) {
       for (let left = this.#length(); left > 0; left--) {
+        work.spend(Cost.probe)
         this.#strings(1)
         if (type === TYPE_OLD_SORTED_SET) this.#oldScore()
         else this.#score(this.reader.buffer.readDoubleLE(this.reader.skip(8)))
       }
     } else throw new MalformedError(`there is no type ${type}`)
-    if (isScore) throw new MalformedError('a member has no score')
   }
 
   #score(score: number | string): void {
     const value = score === 'inf' ? Infinity : score === '-inf' ? -Infinity : Number(score)
     if (Number.isNaN(value)) throw new MalformedError('a score is no number')
-    this.#countItem()
-    writeDouble(this.#items, value)
+    if (typeof score === 'string') work.spend(Cost.number)
+    this.#items.addDouble(value)
   }
 
   #oldScore(): void {
@@ -321,16 +312,24 @@ class ValueLoader {
   }
 
   #strings(count: number): void {
-    for (let left = count; left > 0; left--) {
+    const { reader } = this
+    const { buffer } = reader
+    const shortBytes = Math.min(SHORT_STRING_BYTES, this.#maxItemBytes)
+    for (let left = count; left > 0; ) {
+      // Short strings have the same encoding in a collection, so they are copied together.
+      let end = reader.at
+      for (; left > 0 && (buffer[end] ?? shortBytes) < shortBytes; left--) end = stringEnd(buffer, end)
+      this.#items.addEncoded(buffer, reader.skip(end - reader.at), end)
+      if (left-- === 0) return
       const bytes = this.string()
       this.#add(bytes, 0, bytes.length)
     }
   }
 
-  readonly #add = (bytes: Buffer, start: number, end: number): void => {
-    this.#countItem()
+  readonly #add: Each = (bytes, start, end) => {
+    work.spend(Cost.probe)
     this.#checkItem(end - start)
-    writeString(this.#items, bytes, start, end)
+    this.#items.addString(bytes, start, end)
   }
 
   #checkItem(bytes: number): void {
@@ -338,17 +337,12 @@ class ValueLoader {
       throw new ReplyError(`ERR an item has ${bytes} bytes, over the limit of ${this.#maxItemBytes} (maxValueBytes)`)
   }
 
-  #countItem(weight: number = 1): void {
-    this.#itemsLeft -= weight
-    if (this.#itemsLeft < 0)
-      throw new ReplyError(`ERR the value is over the limit of ${MAX_LOADED_ITEMS} items for RESTORE`)
-  }
-
   #length(): number {
     return readLength(this.reader)
   }
 
   readonly #spend = (length: number): void => {
+    work.spend(Cost.probe + length * Cost.byte)
     this.#bytesLeft -= length
     if (this.#bytesLeft < 0) throw new MalformedError('the value is too large')
   }

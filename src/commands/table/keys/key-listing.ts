@@ -36,6 +36,8 @@ class KeyList {
   more = false
   /** True if the listing stopped because `matches` returned `null`. */
   isUndecided = false
+  /** Set if the listing stopped at a collection that is too large to show. */
+  refusal: CacheError | null = null
 
   /** If `values` is true, each key in the list is followed by its value. */
   constructor(values: boolean) {
@@ -49,8 +51,8 @@ class KeyList {
   add(entry: Entry): void {
     this.#bulk(entry.key, entry.keyStart, entry.keyEnd)
     if (this.#values) {
-      const { value, valueStart, valueEnd } = showAsJson(entry)
-      this.#bulk(value, valueStart, valueEnd)
+      this.refusal = showAsJson(entry)
+      if (this.refusal === null) this.#bulk(entry.value, entry.valueStart, entry.valueEnd)
     }
     this.last = entry.keyBytes()
     this.count++
@@ -95,7 +97,7 @@ function gatherer(
     if (keys.isUndecided) return false
     keys.more = keys.count >= maxKeys || keys.bytes >= maxBytes
     if (!keys.more) keys.add(entry)
-    return !keys.more
+    return !keys.more && keys.refusal === null
   }
 }
 
@@ -144,7 +146,7 @@ export function listKeys(
         return
       }
       forEachInSlices(clock, page.entries, gather, () => {
-        if (keys.more || keys.isUndecided || page.done) end(null)
+        if (keys.more || keys.isUndecided || keys.refusal !== null || page.done) end(keys.refusal)
         else clock.soon(next)
       })
     })

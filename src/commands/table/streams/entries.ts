@@ -5,8 +5,9 @@
 import type { Operation } from '../../../cache/operation.ts'
 import { StreamCommand, StreamRefusal, TrimBy } from '../../../collections/index.ts'
 import { formatStreamId } from '../../../model/stream-id.ts'
+import { Cost } from '../../../model/work.ts'
 import type { Arguments } from '../../arguments.ts'
-import { NO_SUCH_KEY, ReplyError, SYNTAX_ERROR, wrongNumberOfArguments } from '../../reply-error.ts'
+import { checkWork, NO_SUCH_KEY, ReplyError, SYNTAX_ERROR, wrongNumberOfArguments } from '../../reply-error.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { boundArgument, idArgument, LOWEST_ID, newIdArgument } from '../arguments/stream-id-argument.ts'
 import { ONE_KEY, probes, reads, replyOk, writes } from '../builders.ts'
@@ -81,6 +82,7 @@ function prepareAdd(args: Arguments, operation: Operation): void {
 }
 
 function prepareDelete(args: Arguments, operation: Operation): void {
+  checkWork(args.count * Cost.id)
   const ids = Array.from({ length: args.count - 2 }, (_, i) => idArgument(args, i + 2))
   prepareList(args, operation, 1, StreamCommand.Delete, ids)
 }

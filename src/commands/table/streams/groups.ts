@@ -2,8 +2,9 @@
 import type { Operation, Outcome } from '../../../cache/operation.ts'
 import { ClaimOption, GroupCommand, refusalOf, StreamRefusal, type StringReader } from '../../../collections/index.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
+import { Cost } from '../../../model/work.ts'
 import type { Arguments } from '../../arguments.ts'
-import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
+import { checkWork, ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
 import { countArgument, integerArgument } from '../arguments/integer-argument.ts'
 import { boundArgument, idArgument, isId, LOWEST_ID } from '../arguments/stream-id-argument.ts'
@@ -53,6 +54,7 @@ function preparePosition(args: Arguments, operation: Operation): void {
 }
 
 function prepareAcknowledge(args: Arguments, operation: Operation): void {
+  checkWork(args.count * Cost.id)
   const ids = Array.from({ length: args.count - 3 }, (_, i) => idArgument(args, i + 3))
   prepareList(args, operation, 1, GroupCommand.Acknowledge, [args.bytes(2), ...ids])
 }
@@ -112,6 +114,7 @@ function claimInteger(args: Arguments, i: number, what: string): number {
 
 function claimArguments(args: Arguments): { readonly options: number; readonly list: (Buffer | number)[] } {
   const minIdleMs = claimInteger(args, 4, 'min-idle-time')
+  checkWork(args.count * Cost.id)
   const ids: Buffer[] = []
   let i = 5
   for (; i < args.count && isId(args, i); i++) ids.push(idArgument(args, i))

@@ -10,6 +10,7 @@ import {
 } from '../../../collections/index.ts'
 import { CacheError, ERRORS } from '../../../model/errors.ts'
 import { formatStreamId } from '../../../model/stream-id.ts'
+import { work } from '../../../model/work.ts'
 import type { Arguments } from '../../arguments.ts'
 import { NO_SUCH_KEY, ReplyError } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
@@ -23,6 +24,9 @@ import { refusable, refusalsOfSubcommand, subcommandSyntaxError, writeEntries, w
 
 const KEY_AT = 2
 const DEFAULT_COUNT = 10
+/** The number of result strings for a group or a consumer, and for a pending entry. */
+const LISTED_STRINGS = 6
+const PENDING_STRINGS = 5
 
 /**
  * A reply as a tree of values. An object becomes a RESP map, and a function is called to write its
@@ -45,14 +49,23 @@ function writeReport(reply: ReplyWriter, report: Report): void {
     for (const part of report) writeReport(reply, part)
   } else {
     reply.map(Object.keys(report).length)
-    for (const part of Object.entries(report).flat()) writeReport(reply, part)
+    for (const field in report) {
+      reply.text(field)
+      writeReport(reply, report[field] as Report)
+    }
   }
 }
 
-function rowsOf<T>(results: StringReader, read: (results: StringReader) => T): T[] {
-  const rows: T[] = []
-  while (results.hasMore) rows.push(read(results))
-  return rows
+function* rowsOf<T>(results: StringReader, read: (results: StringReader) => T): Generator<T, void, undefined> {
+  while (results.hasMore) yield read(results)
+}
+
+/** Returns a list whose rows are read only when they are written. A row has `width` strings. */
+function lazyRows(results: StringReader, width: number, read: (results: StringReader) => Report): WritePart {
+  return (reply) => {
+    reply.array(results.count() / width)
+    while (results.hasMore) writeReport(reply, read(results))
+  }
 }
 
 const idOf = (results: StringReader): string => formatStreamId(results.bytes())
@@ -85,7 +98,7 @@ function listing(code: GroupCommand, read: (results: StringReader) => Report): O
   return refusable(
     refusalsOfSubcommand(),
     (args, operation) => void prepareList(args, operation, KEY_AT, code, [], KEY_AT + 1),
-    (reply, outcome) => writeReport(reply, rowsOf(resultsOf(outcome), read)),
+    (reply, outcome) => lazyRows(resultsOf(outcome), LISTED_STRINGS, read)(reply),
   )
 }
 
@@ -99,20 +112,27 @@ function fullCount(args: Arguments): number | bigint | null {
 }
 
 function describeGroups(ask: Ask, count: number | bigint): Report {
-  return rowsOf(ask(GroupCommand.List), readGroup).map(({ name, lastId, pending, counts }) => {
-    const pendingOf = (...consumer: Buffer[]): ReturnType<typeof readPending>[] =>
-      rowsOf(ask(GroupCommand.Pending, name, LOWEST_ID, HIGHEST_ID, count, 0, ...consumer), readPending)
+  return Array.from(rowsOf(ask(GroupCommand.List), readGroup), ({ name, lastId, pending, counts }) => {
+    const pendingOf = (...owner: Buffer[]): Report =>
+      lazyRows(
+        ask(GroupCommand.Pending, name, LOWEST_ID, HIGHEST_ID, count, 0, ...owner),
+        PENDING_STRINGS,
+        (results) => {
+          const { id, consumer, deliveredMs, deliveries } = readPending(results)
+          return owner.length === 0 ? [id, consumer, deliveredMs, deliveries] : [id, deliveredMs, deliveries]
+        },
+      )
     return {
       name,
       'last-delivered-id': lastId,
       ...counts,
       'pel-count': pending,
-      pending: pendingOf().map(({ id, consumer, deliveredMs, deliveries }) => [id, consumer, deliveredMs, deliveries]),
-      consumers: rowsOf(ask(GroupCommand.Consumers, name), readConsumer).map((consumer) => ({
+      pending: pendingOf(),
+      consumers: Array.from(rowsOf(ask(GroupCommand.Consumers, name), readConsumer), (consumer) => ({
         name: consumer.name,
         ...consumer.times,
         'pel-count': consumer.pending,
-        pending: pendingOf(consumer.name).map(({ id, deliveredMs, deliveries }) => [id, deliveredMs, deliveries]),
+        pending: pendingOf(consumer.name),
       })),
     }
   })
@@ -126,7 +146,7 @@ const describeStream: AtomicCommand['run'] = (args, execute, reply) => {
     const results = resultsOf(outcome).rest()
     bytes += results.length
     if (bytes > MAX_RESULT_BYTES) throw new CacheError('MESSAGE_TOO_LARGE', ERRORS.MESSAGE_TOO_LARGE.meaning)
-    return new StringReader(Buffer.from(results))
+    return new StringReader(work.copyForReply(results))
   }
   const head = ask(StreamCommand.Describe)
   const count = fullCount(args)

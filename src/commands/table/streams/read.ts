@@ -6,6 +6,7 @@ import { GroupCommand, MAX_RESULT_BYTES, refusalOf, StreamCommand, StringReader 
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { CacheError, ERRORS } from '../../../model/errors.ts'
 import { formatStreamId } from '../../../model/stream-id.ts'
+import { TOO_COSTLY, work } from '../../../model/work.ts'
 import { type Arguments, argumentsOf } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
@@ -133,7 +134,7 @@ function* readSteps(args: Arguments, reply: ReplyWriter): Steps {
     if (!entries?.hasMore) continue
     bytes += entries.remainingBytes
     if (bytes > MAX_RESULT_BYTES) throw new CacheError('MESSAGE_TOO_LARGE', ERRORS.MESSAGE_TOO_LARGE.meaning)
-    found.push([keysAt + i, Buffer.from(entries.rest())])
+    found.push([keysAt + i, work.copyForReply(entries.rest())])
   }
   writeFound(reply, args, found)
   return null
@@ -197,6 +198,10 @@ function* readGroupSteps(args: Arguments, reply: ReplyWriter): Steps {
   let leftBytes = MAX_RESULT_BYTES
   let failure: CacheError | null = null
   for (const [i, operation] of operations.entries()) {
+    if (work.isOverdrawn) {
+      failure ??= TOO_COSTLY
+      break
+    }
     if (leftBytes < MAX_RESULT_BYTES) operation.maxResultBytes = leftBytes
     try {
       const outcome = outcomeOf(operation)
@@ -205,7 +210,7 @@ function* readGroupSteps(args: Arguments, reply: ReplyWriter): Steps {
       const entries = resultsOf(outcome)
       if (starts[i] === null && !entries.hasMore) continue
       leftBytes -= entries.remainingBytes
-      found.push([keysAt + i, Buffer.from(entries.rest())])
+      found.push([keysAt + i, work.copyForReply(entries.rest())])
     } catch (error) {
       if (!(error instanceof CacheError)) throw error
       failure ??= error

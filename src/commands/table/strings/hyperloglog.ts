@@ -7,8 +7,9 @@ import type { Execute } from '../../../cache/cache.ts'
 import { ExpiryMode, Flag, Op, Operation } from '../../../cache/operation.ts'
 import { HyperLogLog, hashElements } from '../../../model/hyperloglog.ts'
 import { EventCode } from '../../../model/key-event.ts'
+import { Cost, work } from '../../../model/work.ts'
 import type { Arguments } from '../../arguments.ts'
-import { ReplyError } from '../../reply-error.ts'
+import { checkWork, ReplyError } from '../../reply-error.ts'
 import { ALL_KEYS, ONE_KEY, on, reads, replyWritten, writes } from '../builders.ts'
 import type { AtomicCommand, CommandRow } from '../command.ts'
 import { failureText } from '../failure-reply.ts'
@@ -20,6 +21,7 @@ function unionOfKeys(args: Arguments, execute: Execute): HyperLogLog {
   union.clear()
   for (let i = 1; i < args.count; i++) {
     const { entry } = execute(on(new Operation(), Op.Get, args, i))
+    if (entry !== null) work.spend((entry.valueEnd - entry.valueStart) * Cost.visit)
     const error = entry === null ? null : union.merge(entry.valueBytes())
     if (error !== null) throw new ReplyError(failureText(error, Op.Get))
   }
@@ -27,6 +29,7 @@ function unionOfKeys(args: Arguments, execute: Execute): HyperLogLog {
 }
 
 function prepareAdd(args: Arguments, operation: Operation): void {
+  checkWork(args.count * 4 * Cost.argument)
   on(operation, Op.HyperLogLogAdd, args, 1).setValue(hashElements(args.count - 2, (i) => args.bytes(i + 2)))
 }
 

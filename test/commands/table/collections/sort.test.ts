@@ -21,7 +21,7 @@ test('with several members, patterns reach only keys in the slot of the sorted k
 test('a value that is looked up many times cannot take more memory than the limit', () => {
   const speaker = new Speaker()
   speaker.say('SET', 'big_x', 'v'.repeat(2 ** 20))
-  speaker.say('RPUSH', 'l', ...new Array(60).fill('x'))
+  speaker.say('RPUSH', 'l', ...new Array(70).fill('x'))
   for (const option of ['GET', 'BY']) {
     let refusal: unknown = null
     try {
@@ -29,7 +29,7 @@ test('a value that is looked up many times cannot take more memory than the limi
     } catch (error) {
       refusal = (error as CacheError).code
     }
-    assert.is(refusal, 'MESSAGE_TOO_LARGE', option)
+    assert.is(refusal, 'COMMAND_TOO_COSTLY', option)
   }
 })
 

@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { loadValue, MAX_LOADED_ITEMS } from '../../../../src/commands/table/dump/rdb-value.ts'
+import { loadValue } from '../../../../src/commands/table/dump/rdb-value.ts'
 import { ByteWriter, MalformedError } from '../../../../src/lib/bytes.ts'
 import {
   writeConsumerStart,
@@ -39,13 +39,12 @@ const ENCODINGS: readonly (readonly [types: readonly number[], valueWith: (items
   [[18], (items) => withLength(items / 2, repeated([2, ...listpack(2)], items / 2))],
 ]
 
-test('a value of any encoding is refused if it has too many items for one turn', () => {
+test('in every encoding, only a list may have an item twice', () => {
   for (const [types, valueWith] of ENCODINGS) {
     for (const type of types) {
-      const load = (items: number): unknown =>
-        loadValue(Buffer.concat([Buffer.of(type), valueWith(items), Buffer.alloc(10)]))
-      load(4)
-      assert.throws(() => load(MAX_LOADED_ITEMS + 2), /over the limit/, `type ${type}`)
+      const load = (): unknown => loadValue(Buffer.concat([Buffer.of(type), valueWith(4), Buffer.alloc(10)]))
+      if ([1, 10, 14, 18].includes(type)) load()
+      else assert.throws(load, /occurs twice/, `type ${type}`)
     }
   }
 })
@@ -57,7 +56,11 @@ const loadStream = (value: Buffer): unknown => loadValue(Buffer.concat([value, B
 function streamWith({ groups = 1, consumers = 1, pending = 1, entriesAdded = 1 }): Buffer {
   const writer = new ByteWriter().u8(19).u8(1)
   const lastId = idOf(1_000_000)
-  writeStreamNode(writer, idOf(1), [Buffer.from('a'), Buffer.from('b')])
+  writeStreamNode(
+    writer,
+    { id: idOf(1), visitFields: (each) => [0, 1].map((at) => each(Buffer.from('ab'), at, at + 1)) },
+    1,
+  )
   writeStreamEnd(writer, { length: 1, groups, lastId, maxDeletedId: idOf(0), entriesAdded }, idOf(1))
   for (let group = 0; group < groups; group++) {
     writeGroupStart(writer, { name: Buffer.from(`g${group}`), lastId, entriesRead: 1 }, consumers * pending)
@@ -71,11 +74,6 @@ function streamWith({ groups = 1, consumers = 1, pending = 1, entriesAdded = 1 }
   }
   return writer.toBuffer()
 }
-
-test('a stream is refused if it has too many groups, consumers or pending entries for one turn', () => {
-  for (const parts of [{ groups: 25_000, consumers: 0 }, { consumers: 25_000, pending: 0 }, { pending: 12_500 }])
-    assert.throws(() => loadStream(streamWith(parts)), /over the limit/, JSON.stringify(parts))
-})
 
 test('a stream with groups is malformed if it is truncated, or has more entries than were added', () => {
   const isMalformed = (error: unknown): boolean => error instanceof MalformedError

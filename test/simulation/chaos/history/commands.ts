@@ -146,7 +146,9 @@ export function originOf(content: Content | null): number {
 export function contentOf(entry: Entry): Content | null {
   if (entry.tombstone) return null
   if (!isCollection(entry.kind)) return [entry.valueBytes().toString()]
-  const json = JSON.parse(showAsJson(entry.copy()).valueBytes().toString()) as string[]
+  const shown = entry.copy()
+  showAsJson(shown)
+  const json = JSON.parse(shown.valueBytes().toString()) as string[]
   return entry.kind === ValueKind.Hash ? Object.keys(json).sort() : json
 }
 

@@ -1,0 +1,57 @@
+import assert from 'node:assert/strict'
+import { suite } from 'uvu'
+import { buildCollection, Collection, checkItems, hashOf, ItemBuffer } from '../../../src/collections/index.ts'
+import { findElement } from '../../../src/collections/score-index.ts'
+import { MalformedError } from '../../../src/lib/bytes.ts'
+import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
+import { type CollectionKind, ValueKind } from '../../../src/model/item.ts'
+
+const test = suite('collections: bulk loading')
+
+const random = new SeededRandom(1)
+const scoreOf = (key: Buffer): number => [-Infinity, 0, 1.5][hashOf(key, 0, key.length) % 3] as number
+
+/** Different keys of all lengths, many of which are prefixes of others or differ only by zeros. */
+function randomKeys(count: number): Buffer[] {
+  const randomKey = (): string =>
+    'x'.repeat([0, 0, 5, 20, 1500][randomBelow(random, 5)] as number) +
+    Array.from({ length: randomBelow(random, 15) }, () => '\0\0\xff'[randomBelow(random, 3)]).join('')
+  return Array.from(new Set(Array.from({ length: count }, randomKey)), (key) => Buffer.from(key, 'latin1'))
+}
+
+function itemsOf(kind: CollectionKind, keys: readonly Buffer[]): ItemBuffer {
+  const items = new ItemBuffer()
+  for (const key of keys) {
+    items.addString(key, 0, key.length)
+    if (kind === ValueKind.SortedSet) items.addDouble(scoreOf(key))
+  }
+  return items
+}
+
+function built(kind: CollectionKind, keys: readonly Buffer[]): Collection {
+  const { buffer, start, end } = buildCollection(kind, itemsOf(kind, keys).view())
+  return new Collection().open(buffer, start, end)
+}
+
+test('a sorted set is in order of scores and bytes, and its index finds each element', () => {
+  for (const keys of [3, 30, 3000].map(randomKeys)) {
+    const set = built(ValueKind.SortedSet, keys)
+    for (const [rank, key] of keys.toSorted((a, b) => scoreOf(a) - scoreOf(b) || a.compare(b)).entries()) {
+      assert(set.items.seek(rank) && set.items.hasKey(key, 0, key.length))
+      assert(findElement(set, key, 0, key.length))
+    }
+  }
+})
+
+test('a set with a narrow range of hashes gets short leaves, and its duplicates are found', () => {
+  const keys = Array.from({ length: 40_000 }, (_, i) => Buffer.from(`user:${i}`)).filter(
+    (key) => hashOf(key, 0, key.length) >>> 27 === 31,
+  )
+  const set = built(ValueKind.Set, keys)
+  assert(set.leaves >= set.content / 1024)
+  assert(keys.every((key) => set.items.find(key, 0, key.length)))
+  checkItems(ValueKind.Set, itemsOf(ValueKind.Set, keys))
+  assert.throws(() => checkItems(ValueKind.Set, itemsOf(ValueKind.Set, [...keys, ...keys.slice(-1)])), MalformedError)
+})
+
+test.run()
