@@ -1,10 +1,12 @@
 /**
- * The cases of `commands.ts`: at least one for each command that has a key.
+ * The cases of `commands.ts` and `largest-values.ts`: at least one for each command that has a key.
  *
  * In a case, `K` is the key with the measured value, `S` has one item of the same type, and `T` is
  * missing at first. `#` counts the repetitions, and `K#` is a fresh copy of the value for each.
  * Commands after a semicolon undo the change, and are measured with it.
  */
+import type { CommandRow } from '../src/commands/table/command.ts'
+import { COMMANDS } from '../src/commands/table/command-list.ts'
 
 export interface ValueType {
   /** The commands that create `K` with about this many bytes. */
@@ -21,7 +23,18 @@ function items(command: (item: string, i: number) => string): ValueType['fill'] 
     Array.from({ length: Math.ceil(bytes / ITEM_BYTES) }, (_, i) => command(i === 0 ? 'm' : `n${i}${PADDING}`, i))
 }
 
-function list(text: string): string[] {
+/** Throws if a command of the table has a key and `needsCase`, but is in none of the cases. */
+export function checkCoverage(cases: readonly string[], needsCase: (row: CommandRow) => boolean = () => true): void {
+  const used = cases.flatMap((one) => one.split('; '))
+  const missing = COMMANDS.flatMap((row) =>
+    row.action.kind === 'container'
+      ? row.action.subcommands.map((sub) => ({ ...sub, name: `${row.name} ${sub.name}` }))
+      : [row],
+  ).filter((row) => row.keys.some(Boolean) && needsCase(row) && !used.some((one) => one.startsWith(`${row.name} `)))
+  if (missing.length > 0) throw new Error(`no case for ${missing.map(({ name }) => name).join(', ')}`)
+}
+
+export function list(text: string): string[] {
   return text.trim().split(/\s*[,\n]\s*/)
 }
 

@@ -12,10 +12,9 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { COMMANDS } from '../src/commands/table/command-list.ts'
 import { formatVersion } from '../src/model/version.ts'
 import { encodeCommand, RawClient } from '../test/support/raw-resp.ts'
-import { LUA, TYPES } from './command-cases.ts'
+import { checkCoverage, LUA, TYPES } from './command-cases.ts'
 import { HOST } from './machine.ts'
 import { printTable } from './report.ts'
 import { median } from './rounds.ts'
@@ -59,16 +58,6 @@ const { values: options } = parseArgs({
 /** The words of a case that stand for longer arguments. */
 const placeholders: Record<string, string> = { LUA, VERSION: formatVersion({ ms: 1, counter: 0, writer: 'a' }) }
 let repetition = 0
-
-function checkCoverage(): void {
-  const used = Object.values(TYPES).flatMap(({ cases }) => cases.flatMap((one) => one.split('; ')))
-  const missing = COMMANDS.flatMap((row) =>
-    row.action.kind === 'container'
-      ? row.action.subcommands.map((sub) => ({ ...sub, name: `${row.name} ${sub.name}` }))
-      : [row],
-  ).filter(({ name, keys }) => keys.some(Boolean) && !used.some((command) => command.startsWith(`${name} `)))
-  if (missing.length > 0) throw new Error(`no case for ${missing.map(({ name }) => name).join(', ')}`)
-}
 
 async function send({ client }: Target, commands: readonly string[]): Promise<Buffer[]> {
   const argumentOf = (word: string): string =>
@@ -173,7 +162,7 @@ async function byRole(one: Target, other: Target): Promise<[Target, Target]> {
 }
 
 const table: Record<string, object> = {}
-checkCoverage()
+checkCoverage(Object.values(TYPES).flatMap(({ cases }) => cases))
 const rivals = await replicatedValkey()
 const members = await jackdawMembers(2, {})
 try {

@@ -7,6 +7,7 @@ import { connect } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import { Loader, mixedKey, REDIS } from './loader.ts'
+import type { LongestWait } from './longest-wait-probe.ts'
 import { HOST } from './machine.ts'
 import { decimals, type Section } from './report.ts'
 import { measureInTurn, type Plan, Samples } from './rounds.ts'
@@ -86,11 +87,13 @@ export async function measureLongestWait(
   const samples = new Samples<number>()
   const entries = plan.quick ? ENTRIES / 10 : ENTRIES
   await measureInTurn('longest wait', plan, subjects, async (server, { name: subject }) => {
-    const probe = new Worker(new URL('longest-wait-probe.ts', import.meta.url), { workerData: server.port })
+    const probe = new Worker(new URL('longest-wait-probe.ts', import.meta.url), {
+      workerData: { port: server.port, pid: server.pid, intervalMs: 5 },
+    })
     const longestMs = async (): Promise<number> => {
-      const answer = once(probe, 'message') as Promise<[number]>
+      const answer = once(probe, 'message') as Promise<[LongestWait]>
       probe.postMessage(null)
-      return (await answer)[0]
+      return (await answer)[0].waitMs
     }
     try {
       await fill(server, entries, mixedKey)

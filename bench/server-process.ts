@@ -16,6 +16,7 @@ export interface ServerPlan {
   readonly port: number
   /** The HTTP port, if the server has one in addition to `port`. */
   readonly httpPort?: number
+  readonly adminPort?: number
   /** For `taskset`. Default: the core for servers. */
   readonly cores?: string | undefined
   /** Additional condition for a started server. */
@@ -84,6 +85,16 @@ export class ServerProcess {
   /** `cores` is a list for `taskset`. */
   moveTo(cores: string): void {
     moveToCores(this.#child.pid, cores)
+  }
+
+  /** Resolves with the last output of the process when it has ended. */
+  async ended(): Promise<string> {
+    await this.#child.ended()
+    return this.#child.lastWords
+  }
+
+  get adminPort(): number | undefined {
+    return this.#plan.adminPort
   }
 
   get pid(): number {

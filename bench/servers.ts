@@ -116,6 +116,7 @@ function startMember(
     ],
     port: client === 'resp' ? resp : http,
     httpPort: http,
+    adminPort: admin,
     cores,
     ready: () => answersOk(`http://${HOST}:${admin}/readyz`),
   })
