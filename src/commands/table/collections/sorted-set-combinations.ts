@@ -32,6 +32,9 @@ import { limitOption, popFirst, popOptions } from './several-keys.ts'
 import { writeScore, writeScored } from './sorted-set.ts'
 import { rangeArguments } from './sorted-set-range.ts'
 
+/** Extra time to sort and index a stored result. Valkey too needs a second for 500,000 members. */
+const INDEX_NS = 600e6
+
 const AGGREGATES: Readonly<Record<string, Aggregate>> = {
   // As in Redis, +inf plus -inf is 0 instead of NaN.
   SUM: (one, other) => one + other || 0,
@@ -104,6 +107,7 @@ function replies(combine: Combine, command: string): AtomicCommand['run'] {
 function stores(combine: Combine, command: string, event: EventCode): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const { elements } = combinationOf(args, execute, 2, combine, command)
+    work.extend(INDEX_NS)
     reply.integer(storeCollection(execute, args, 1, ValueKind.SortedSet, elements, event))
   }
 }
@@ -118,6 +122,7 @@ const storeRange: AtomicCommand['run'] = (args, execute, reply) => {
     Number(options) | RangeOption.WithScores,
     ...range,
   )
+  work.extend(INDEX_NS)
   reply.integer(storeCollection(execute, args, 1, ValueKind.SortedSet, elements.rest(), EventCode.SortedSetRange))
 }
 
