@@ -133,10 +133,12 @@ export function randomItems(call: Call): ErrorCode | null {
   else drawDistinct(random, length, positions)
   items.first()
   for (let i = 0, index = 0; i < chosen; i++) {
+    work.spend(Cost.probe)
     items.advance((positions[i] as number) - index)
     index = positions[i] as number
     positions[i] = items.at
   }
+  work.spend(chosen * 2 * Cost.probe)
   for (const at of shuffle(random, positions)) {
     work.spend(Cost.probe)
     const keyEnd = stringEnd(buffer, at)
@@ -160,7 +162,7 @@ function drawAny(random: SeededRandom, end: number, drawn: Uint32Array): void {
 function drawDistinct(random: SeededRandom, end: number, drawn: Uint32Array): void {
   const count = drawn.length
   if (count > end * FEW_SHARE) {
-    work.spend(end * Cost.visit)
+    work.spend(end * 3 * Cost.visit + count * Cost.probe)
     for (let next = 0, i = 0; i < count; next++) if (randomBelow(random, end - next) < count - i) drawn[i++] = next
     return
   }
