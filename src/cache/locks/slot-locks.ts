@@ -22,6 +22,7 @@ import { CacheError } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
 import { leaseKey } from '../../model/stored-key.ts'
 import { compareVersions, type Version } from '../../model/version.ts'
+import { work } from '../../model/work.ts'
 import type { Context } from '../context.ts'
 import { DiskWait } from '../execute/disk-wait.ts'
 import { notConfirmed, unchangedError } from '../execute/executor.ts'
@@ -184,23 +185,25 @@ export class SlotLocks {
     this.#commands.nowMs = this.#context.hybrid.physicalMs()
     const responses: SpeculationResponse[] = []
     let leftBytes = MAX_LOCKED_BYTES
-    for (const { key, earlier, commands, ...version } of speculations) {
-      if (leftBytes <= 0) break
-      const found = this.#collectionOf(key, version)
-      if (found === null) return 'refused'
-      if (commands.length === 0) {
-        const value = found.valueBytes()
-        leftBytes -= value.length
-        lock.fetchedBytes += value.length
-        if (lock.fetchedBytes > MAX_COLLECTION_BYTES) return tooLarge('collections', MAX_COLLECTION_BYTES)
-        responses.push({ value: Buffer.from(value), speculated: [] })
-        continue
+    return work.share(() => {
+      for (const { key, earlier, commands, ...version } of speculations) {
+        if (leftBytes <= 0) break
+        const found = this.#collectionOf(key, version)
+        if (found === null) return 'refused'
+        if (commands.length === 0) {
+          const value = found.valueBytes()
+          leftBytes -= value.length
+          lock.fetchedBytes += value.length
+          if (lock.fetchedBytes > MAX_COLLECTION_BYTES) return tooLarge('collections', MAX_COLLECTION_BYTES)
+          responses.push({ value: Buffer.from(value), speculated: [] })
+          continue
+        }
+        const speculated = this.#commands.runAll(found, earlier, commands, { isFull, maxResultBytes: leftBytes })
+        for (const { results } of speculated) leftBytes -= results.length
+        responses.push({ value: null, speculated })
       }
-      const speculated = this.#commands.runAll(found, earlier, commands, { isFull, maxResultBytes: leftBytes })
-      for (const { results } of speculated) leftBytes -= results.length
-      responses.push({ value: null, speculated })
-    }
-    return responses
+      return responses
+    })
   }
 
   /**
