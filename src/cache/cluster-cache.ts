@@ -442,7 +442,9 @@ export class ClusterCache {
 
   /** Whether this member is the primary of the slot, and may execute its requests now. */
   #isWhollyHere(slot: number): boolean {
-    return this.#ownership.isPrimary(slot) && this.#router.admission(slot) === 'execute'
+    return (
+      this.#ownership.isPrimary(slot) && this.#ownership.admission(slot) === 'execute' && !this.#router.hasQueue(slot)
+    )
   }
 
   /** Whether this member's replica of the slot may answer the read in place of the primary. */
