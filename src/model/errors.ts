@@ -245,9 +245,10 @@ export const ERRORS = {
     'no',
     'Too many requests are waiting for a primary. The request was not executed.',
   ),
+  // Not TRYAGAIN, after which clients would repeat a script that has already written.
   BACKLOG_FULL: row(
     503,
-    'TRYAGAIN',
+    'ERR',
     GRPC_UNAVAILABLE,
     'no',
     'The value does not fit into the 64 MiB that may wait for a replica. Try again, and outside a transaction with other large values.',

@@ -641,7 +641,7 @@ export class OperationRunner {
     const taken = this.#store.peek(target, 0, target.length, other) && other.isLive(state.nowMs)
     if ((condition === Condition.IfAbsent && taken) || isSame) return this.#unwritten(null)
     const { found } = state
-    if (this.#overflowsBacklog(state.slot, found)) return this.#fail('BACKLOG_FULL')
+    if (this.#overflowsBacklog(slotOf(target), found)) return this.#fail('BACKLOG_FULL')
     const isLarge = found.valueEnd - found.valueStart >= OWN_BUFFER_BYTES
     const source = found.copy(!isLarge)
     if (isLarge) source.setValue(found.value, found.valueStart, found.valueEnd).copyTags(found)
