@@ -3,7 +3,7 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { PipelineScene } from '../support/pipeline-scene.ts'
-import { COUNT, pipelineOf, USES, CALLERS } from '../support/pipeline-uses.ts'
+import { CALLERS, COUNT, pipelineOf, USES } from '../support/pipeline-uses.ts'
 
 const test = suite('simulation: round trips')
 

@@ -103,7 +103,7 @@ export class AtomicRequests {
       bytes: bytesOf(keys),
       timing,
       writes: true,
-isIdempotent: false,
+      isIdempotent: false,
       possiblyApplied: false,
       requester,
       room,

@@ -24,6 +24,7 @@ import type { Counters } from '../counters.ts'
 import type { BatchRunner } from '../execute/batch-runner.ts'
 import { DiskWait } from '../execute/disk-wait.ts'
 import type { Executor } from '../execute/executor.ts'
+import type { LargeWrites } from '../execute/large-writes.ts'
 import { AckMode, errorOfForwarded, Operation, OperationBatch, type Outcome } from '../operation.ts'
 import { CONFIRM_SHARE, MAX_BATCH_EXECUTION_MS, MAX_BATCH_RESPONSE_BYTES } from '../options.ts'
 import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
@@ -42,7 +43,6 @@ import {
 } from './operation-messages.ts'
 import { peerRequest, type Request, type Respond } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
-import { type LargeWrites } from '../execute/large-writes.ts'
 
 const KEPT_BYTES = 1024 * 1024
 
@@ -91,7 +91,7 @@ export class BatchServer {
   readonly #sender: BatchSender
   readonly #atomicRequests: AtomicRequests
   readonly #largeWrites: LargeWrites
-readonly #confirmMs: number
+  readonly #confirmMs: number
   readonly #operation = new Operation()
   #response = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
   /**
@@ -133,8 +133,8 @@ readonly #confirmMs: number
     executor: Executor,
     batchRunner: BatchRunner,
     atomicRequests: AtomicRequests,
-largeWrites: LargeWrites,
-sender: BatchSender,
+    largeWrites: LargeWrites,
+    sender: BatchSender,
     replicaReads: ReplicaReads,
     counters: Counters,
   ) {
@@ -142,7 +142,7 @@ sender: BatchSender,
     this.#counters = counters
     this.#batchRunner = batchRunner
     this.#sender = sender
-this.#largeWrites = largeWrites
+    this.#largeWrites = largeWrites
     this.#atomicRequests = atomicRequests
     // Wait for replicas as long as a single forwarded request would (see `RequestRouter.serve`).
     this.#confirmMs = (context.forwardTimeoutMs / 2) * CONFIRM_SHARE

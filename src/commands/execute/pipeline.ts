@@ -210,17 +210,17 @@ export class Pipeline implements RequestOwner {
    * Makes the reply of a command asynchronous. The parser gets a new `Arguments` object, so that
    * those of the command stay valid. `finished` is called when the reply is complete.
    */
-defer(request: InFlightRequest, finished: () => void): DeferredReply {
-this.#keepArguments(request)
-let isFinished = false
-const finish = (): void => {
-if (isFinished) return
-isFinished = true
-finished()
-this.#finish(request)
-}
-return { args: request.args, reply: this.#heldWriter(request), finish }
-}
+  defer(request: InFlightRequest, finished: () => void): DeferredReply {
+    this.#keepArguments(request)
+    let isFinished = false
+    const finish = (): void => {
+      if (isFinished) return
+      isFinished = true
+      finished()
+      this.#finish(request)
+    }
+    return { args: request.args, reply: this.#heldWriter(request), finish }
+  }
 
   /** Announces that the command publishes `count` messages, each with `inMessageOrder`. */
   expectMessages(request: InFlightRequest, count: number): void {
@@ -234,8 +234,8 @@ return { args: request.args, reply: this.#heldWriter(request), finish }
    */
   inMessageOrder(request: InFlightRequest, publish: (sent: () => void) => void): void {
     // A transaction publishes after its writes, so later commands on its slot may go on.
-this.#order.finished(request)
-const unsent = request.unsentMessages as number
+    this.#order.finished(request)
+    const unsent = request.unsentMessages as number
     const sent = (): void => {
       if (request.isFinished) return
       request.unsentMessages = unsent - 1
@@ -437,8 +437,8 @@ const unsent = request.unsentMessages as number
     this.#rooms.push(request.room)
     if (request.read !== null) this.#session.tracking?.end(request.read)
     request.read = null
-if (!request.isReusable) request.release()
-}
+    if (!request.isReusable) request.release()
+  }
 
   /** Writes the replies of finished commands in order, up to the first one in progress. */
   #advance(): void {

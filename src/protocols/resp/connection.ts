@@ -396,9 +396,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     // Do not close the connection that is executing ACL LOAD, so that it gets the reply to the
     // command that changed the users.
     if (hasLost && !this.#dispatcher.idle && session.lastCommand !== 'acl|load') {
-session.order.abandon()
-this.destroy()
-} else if (mayStay) this.#dispatcher.refresh()
+      session.order.abandon()
+      this.destroy()
+    } else if (mayStay) this.#dispatcher.refresh()
     else this.end()
   }
 

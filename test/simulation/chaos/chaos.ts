@@ -5,6 +5,7 @@
  */
 
 import { AssertionError } from 'node:assert'
+import { FEATURE_LEVEL } from '../../../src/model/peer-protocol.ts'
 import { SLOT_COUNT, setUnshardedDatabases } from '../../../src/model/slot.ts'
 import { cluster } from '../../support/cluster.ts'
 import { DataWatch } from './data-watch.ts'
@@ -32,7 +33,6 @@ import { Scripts } from './workloads/scripts.ts'
 import { Transfers } from './workloads/transfers.ts'
 import { Watchers } from './workloads/watchers.ts'
 import { WriterWatch } from './writer-watch.ts'
-import { FEATURE_LEVEL } from '../../../src/model/peer-protocol.ts'
 
 export interface RunOptions {
   /** Prints the logs of the members and all requests. */
