@@ -12,7 +12,6 @@
  *               fields, or the number of fields and each with its value | number of its parts
  */
 import { ByteReader, type ByteWriter, compareBytes, MalformedError, NO_BYTES } from '../lib/bytes.ts'
-import { Cost, work } from '../model/work.ts'
 import { type Each, ListpackReader, ListpackWriter } from './compact-lists.ts'
 import { readLength, readLongLength, readString, writeLength, writeRdbString } from './strings.ts'
 
@@ -87,7 +86,7 @@ export function* readStreamEntries(reader: ByteReader, allow: Allow): Generator<
     const namesAt = skipWords(words, names)
     while (words.hasMore) {
       // A deleted entry takes time too, but never reaches the caller.
-      work.spend(Cost.record)
+      allow(0)
       const flags = Number(nextInteger(words))
       const id = relativeId(base, nextInteger(words), nextInteger(words))
       const hasCommon = (flags & COMMON_FIELDS) !== 0
