@@ -160,11 +160,13 @@ test('a transaction without a replica is rejected, unless it only reads', () => 
   assert.is(b.transact([getOf('k', REPLICA)]).state, 'done')
 })
 
-test('a transaction with a failed condition waits for the operations that were executed', () => {
+test('a transaction with a failed condition waits for a replica, even if it has written nothing', () => {
   const { b } = followed()
   b.put('k', 'taken')
   const demand = (left: number) => operationOf(Op.Require, 'k', '', { condition: Condition.IfAbsent, skipCount: left })
   const nothing = b.transact([demand(1), setOf('k', '1', REPLICA)])
+  assert.is(nothing.state, 'pending')
+  confirm(b, true)
   assert.is(nothing.state, 'done')
   const something = b.transact([demand(1), setOf('k', '1', REPLICA), setOf('k', '2', REPLICA)])
   assert.is(something.state, 'pending')

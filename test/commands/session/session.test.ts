@@ -117,15 +117,15 @@ test('a command waits while another one for its slot is in flight', async () => 
   await client.expect(':2\r\n$-1\r\n$1\r\n2\r\n')
 })
 
-test('a command that is not a single operation waits until nothing is in flight', async () => {
+test('a barrier waits until nothing is in flight', async () => {
   const { held, server } = await startHeld((key) => key.startsWith('far'))
   const client = await server.client()
-  client.send('GET far1\r\nGET far2\r\nPING\r\nGET far3\r\n')
+  client.send('GET far1\r\nGET far2\r\nSELECT 0\r\nGET far3\r\n')
   await until(() => held.keys().length === 2, 'two are asked for')
   assert.equal(held.keys(), ['far1', 'far2'])
   held.release('far2')
   held.release('far1')
-  await client.expect('$-1\r\n$-1\r\n+PONG\r\n')
+  await client.expect('$-1\r\n$-1\r\n+OK\r\n')
   await until(() => held.keys().length === 1, 'the last is asked for')
   held.release('far3')
   await client.expect('$-1\r\n')
