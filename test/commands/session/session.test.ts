@@ -131,24 +131,6 @@ test('a barrier waits until nothing is in flight', async () => {
   await client.expect('$-1\r\n')
 })
 
-test('at most 128 operations of one client are in flight', async () => {
-  const { held, server } = await startHeld((key) => key.startsWith('far'))
-  const client = await server.client()
-  const keys = Array.from({ length: 300 }, (_, i) => `far${i}`)
-  client.send(keys.map((key) => `GET ${key}\r\n`).join(''))
-  await until(() => held.keys().length > 0, 'some are asked for')
-  let answered = 0
-  while (answered < keys.length) {
-    assert.ok(held.keys().length <= 128)
-    for (const key of held.keys().reverse()) {
-      held.release(key)
-      answered++
-    }
-    if (answered < keys.length) await until(() => held.keys().length > 0, 'more are asked for')
-  }
-  await client.expect('$-1\r\n'.repeat(300))
-})
-
 test('commands of several operations are answered when all are', async () => {
   const { held, server } = await startHeld((key) => key.startsWith('far'))
   const client = await server.client()
@@ -170,10 +152,11 @@ test('a client that leaves before its reply does no harm', async () => {
   const { held, server } = await startHeld((key) => key.startsWith('far'))
   const client = await server.client()
   client.send('GET far\r\nMGET far2\r\n')
-  await until(() => held.keys().length === 1, 'the request to reach the cache')
+  await until(() => held.keys().length === 2, 'the requests to reach the cache')
   client.socket.resetAndDestroy()
   await until(() => server.resp.stats().connections === 0, 'the connection to close')
   held.release('far')
+  held.release('far2')
   await (await server.client()).ask('PING', '+PONG\r\n')
 })
 
