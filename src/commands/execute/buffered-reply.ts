@@ -44,8 +44,7 @@ export class BufferedReply implements ReplySink {
 
   /** Appends the buffered reply to `target`, and empties this buffer. */
   moveTo(target: ReplyWriter): void {
-    for (const { buffer, end } of this.#chunks) target.adopt(buffer, end)
-    this.#chunks.length = 0
+    if (this.#chunks.length > 0) for (const { buffer, end } of this.#chunks.splice(0)) target.adopt(buffer, end)
     this.#bytes = 0
     this.reply.moveTo(target)
   }

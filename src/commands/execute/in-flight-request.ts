@@ -55,7 +55,8 @@ export class InFlightRequest implements OrderedCommand {
   command: ResolvedCommand | null = null
   args: Arguments = NO_ARGUMENTS
   silent = false
-  readonly lanes: Lane[] = []
+  lane: Lane | null = null
+  moreLanes: Lane[] | null = null
   /** The memory of the arguments that the command keeps until it has finished. */
   bytes = 0
   startedMs = 0

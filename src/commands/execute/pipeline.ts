@@ -453,8 +453,11 @@ export class Pipeline implements RequestOwner {
       if (this.#spare === null) this.#spare = request
       else this.#context.requestPool.giveBack(request)
     }
-    this.#queueRoom.release()
-    this.#queueRoom.collected(this.#queuedBytes)
+    // The reservation shrinks by halves, which is cheaper than for each reply.
+    if (2 * this.#queuedBytes < this.#queueRoom.bytes) {
+      this.#queueRoom.release()
+      this.#queueRoom.collected(this.#queuedBytes)
+    }
     if (request !== null) request.room.isBehind = false
     else {
       this.#tail = null

@@ -29,6 +29,7 @@ import type { Clock, Timer } from '../../lib/clock.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
 import type { Done } from '../../model/errors.ts'
 import { isSharded, slotIn, slotOf, UNSHARDED_SLOT } from '../../model/slot.ts'
+import { SlotChains } from './slot-chains.ts'
 
 /** How often a waiting write checks whether CLIENT PAUSE has ended. */
 const PAUSE_CHECK_MS = 10
@@ -36,8 +37,9 @@ const PAUSE_CHECK_MS = 10
 /** What the order needs to know about a command in progress. */
 export interface OrderedCommand {
   readonly room: Room
-  /** The lanes in which the command has begun a request. */
-  readonly lanes: Lane[]
+  /** The lanes in which the command has begun a request: the first one, and any others. */
+  lane: Lane | null
+  moreLanes: Lane[] | null
   readonly isFinished: boolean
   /** The callback of the command's operation, if it has only one. */
   readonly done: Done<Outcome>
@@ -51,7 +53,7 @@ interface Client {
 }
 
 export interface Lane {
-  readonly slot: number
+  slot: number
   /** The number of unfinished commands that have begun a request on the slot. */
   commands: number
   /** The latest of these commands, unless it has finished. */
@@ -60,6 +62,7 @@ export interface Lane {
   batch: number
   hasWrite: boolean
   waiting: Waiting[] | null
+  next: Lane | undefined
 }
 
 interface Waiting {
@@ -74,13 +77,17 @@ interface Waiting {
 /** Passes a transaction or script to the cache. `isBehind`: its slot has an earlier request. */
 type BeginUnit = (done: Finished, unit: PipelinedUnit | undefined, isBehind: boolean) => void
 
+/** Lanes without commands, which all clients reuse. */
+const idleLanes: Lane[] = []
+const MAX_IDLE_LANES = 2048
+
 export class RequestOrder {
   /** The number of the client's unfinished commands that publish messages. */
   publishers = 0
   /** Called when the latest command has made its last request. */
   onComplete: () => void = () => {}
   readonly #session: Client
-  readonly #lanes = new Map<number, Lane>()
+  readonly #lanes = new SlotChains<Lane>()
   /** The lanes that have waiting requests. */
   readonly #congested = new Set<Lane>()
   /** The requests of a barrier that wait for the earlier replies. */
@@ -161,9 +168,11 @@ export class RequestOrder {
       else cache.execute(operation, done)
       return
     }
-    const lane = this.#lanes.size === 0 ? undefined : this.#lanes.get(operation.slotIn(cache.database))
-    if (lane?.waiting != null || !this.#beginOperation(command, lane, operation, done)) {
-      const begin = this.#beginOperation.bind(this, command, lane, operation.copy(), done)
+    // Most operations on local keys never need their slot here.
+    const slot = this.#lanes.size === 0 ? null : operation.slotIn(cache.database)
+    const lane = slot === null ? undefined : this.#lanes.get(slot)
+    if (lane?.waiting != null || !this.#beginOperation(command, slot, lane, operation, done)) {
+      const begin = this.#beginOperation.bind(this, command, slot, lane, operation.copy(), done)
       this.#wait(lane as Lane, isWrite(operation), begin)
     }
     this.#made()
@@ -201,10 +210,9 @@ export class RequestOrder {
 
   /** Lets the requests proceed that have waited for a command whose own are now answered. */
   finished(command: OrderedCommand): void {
-    for (let lane = command.lanes.pop(); lane !== undefined; lane = command.lanes.pop()) {
-      if (lane.latest === command) lane.latest = null
-      if (--lane.commands === 0 && lane.waiting === null) this.#lanes.delete(lane.slot)
-    }
+    if (command.lane !== null) this.#leave(command, command.lane)
+    if (command.moreLanes !== null) for (const lane of command.moreLanes) this.#leave(command, lane)
+    command.lane = command.moreLanes = null
     if (this.#congested.size > 0 || this.#barred.length > 0) this.#schedule()
   }
 
@@ -246,7 +254,7 @@ export class RequestOrder {
       unit.batch = isBehind ? lane.batch : 0
       if (isBehind && !(this.#session.cache.keepsUnitOrder(unit) && this.#hasRoom(room))) return false
       send(finish, unit, isBehind)
-      if (!isAnswered) this.#enter(command, lane ?? newLane(slot), unit.batch, writes)
+      if (!isAnswered) this.#enter(command, slot, unit.batch, writes)
       return true
     }
     if (lane?.waiting != null || !begin()) this.#wait(lane as Lane, writes, begin)
@@ -256,7 +264,13 @@ export class RequestOrder {
     this.#made()
   }
 
-  #beginOperation(command: OrderedCommand, lane: Lane | undefined, operation: Operation, done: Done<Outcome>): boolean {
+  #beginOperation(
+    command: OrderedCommand,
+    slot: number | null,
+    lane: Lane | undefined,
+    operation: Operation,
+    done: Done<Outcome>,
+  ): boolean {
     const { cache } = this.#session
     operation.batch = 0
     if (lane !== undefined && hasEarlier(lane, command)) {
@@ -269,20 +283,51 @@ export class RequestOrder {
       cache.execute(operation, done)
       if (command.isFinished) return true
     } else if (executeAtOnce(cache, operation, done)) return true
-    this.#enter(command, lane ?? newLane(operation.slotIn(cache.database)), operation.batch, isWrite(operation))
+    this.#enter(command, slot ?? operation.slotIn(cache.database), operation.batch, isWrite(operation))
     return true
   }
 
   /** Records an unanswered request. `batch` says where it is. */
-  #enter(command: OrderedCommand, lane: Lane, batch: number, writes: boolean): void {
-    if (lane.commands === 0) this.#lanes.set(lane.slot, lane)
+  #enter(command: OrderedCommand, slot: number, batch: number, writes: boolean): void {
+    const lane = this.#lanes.get(slot) ?? this.#open(slot)
     // The cache cannot keep a later request behind requests that are in different places.
     lane.batch = lane.commands === 0 || lane.batch === EXECUTED || lane.batch === batch ? batch : 0
     lane.hasWrite ||= writes
     if (lane.latest === command) return
     lane.latest = command
     lane.commands++
-    command.lanes.push(lane)
+    if (command.lane === null) command.lane = lane
+    else {
+      command.moreLanes ??= []
+      command.moreLanes.push(lane)
+    }
+  }
+
+  #leave(command: OrderedCommand, lane: Lane): void {
+    if (lane.latest === command) lane.latest = null
+    if (--lane.commands === 0 && lane.waiting === null) this.#remove(lane)
+  }
+
+  #open(slot: number): Lane {
+    const lane = idleLanes.pop() ?? {
+      slot,
+      commands: 0,
+      latest: null,
+      batch: 0,
+      hasWrite: false,
+      waiting: null,
+      next: undefined,
+    }
+    lane.slot = slot
+    lane.hasWrite = false
+    this.#lanes.add(lane)
+    return lane
+  }
+
+  #remove(lane: Lane): void {
+    this.#lanes.delete(lane)
+    lane.next = undefined
+    if (idleLanes.length < MAX_IDLE_LANES) idleLanes.push(lane)
   }
 
   #wait(lane: Lane, writes: boolean, begin: Waiting['begin']): void {
@@ -338,14 +383,10 @@ export class RequestOrder {
       if (waiting.length > 0) continue
       lane.waiting = null
       this.#congested.delete(lane)
-      if (lane.commands === 0) this.#lanes.delete(lane.slot)
+      if (lane.commands === 0) this.#remove(lane)
     }
     if (this.#barred.length > 0 && !this.#command?.room.isBehind) for (const begin of this.#barred.splice(0)) begin()
   }
-}
-
-function newLane(slot: number): Lane {
-  return { slot, commands: 0, latest: null, batch: 0, hasWrite: false, waiting: null }
 }
 
 /** Whether the lane has an unfinished request of an earlier command. */
