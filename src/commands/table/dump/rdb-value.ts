@@ -25,7 +25,7 @@ import { ByteReader, ByteWriter, MalformedError } from '../../../lib/bytes.ts'
 import { tableOf } from '../../../lib/codes.ts'
 import { type Entry, isCollection, ValueKind } from '../../../model/entry.ts'
 import type { CollectionKind } from '../../../model/item.ts'
-import { Cost, work } from '../../../model/work.ts'
+import { Cost, TOO_COSTLY, work } from '../../../model/work.ts'
 import { type Each, readIntset, readListpack, readZiplist } from '../../../rdb/compact-lists.ts'
 import { Crc64, crc64 } from '../../../rdb/crc64.ts'
 import {
@@ -47,6 +47,12 @@ const STREAM_VERSION = 9
 const GROUPS_VERSION = 10
 const CHECKSUM_BYTES = 8
 const FOOTER_BYTES = 2 + CHECKSUM_BYTES
+
+/**
+ * A payload may hold one item per byte, plus this many. Only compression can exceed that, and it
+ * would let a small request use the whole work budget.
+ */
+const MAX_EXTRA_ITEMS = 250_000
 
 const TYPE_STRING = 0
 const TYPE_LIST = 1
@@ -201,10 +207,12 @@ class ValueLoader {
    * Limiting the size of the payload is not enough, because compressed strings can expand greatly.
    */
   #bytesLeft = MAX_COLLECTION_BYTES
+  #itemsLeft: number
   readonly #maxItemBytes: number
 
   constructor(reader: ByteReader, maxItemBytes: number) {
     this.reader = reader
+    this.#itemsLeft = reader.remaining + MAX_EXTRA_ITEMS
     this.#maxItemBytes = maxItemBytes
   }
 
@@ -328,6 +336,7 @@ class ValueLoader {
 
   readonly #add: Each = (bytes, start, end) => {
     work.spend(Cost.probe)
+    if (--this.#itemsLeft < 0) throw TOO_COSTLY
     this.#checkItem(end - start)
     this.#items.addString(bytes, start, end)
   }

@@ -1,6 +1,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { JackdawClient } from '../../../../packages/client/src/index.ts'
+import { loadValue } from '../../../../src/commands/table/dump/rdb-value.ts'
+import { TOO_COSTLY } from '../../../../src/model/work.ts'
 import { bulks, type Client, serversOf, startServer } from '../../../protocols/resp/harness.ts'
 import { clientMemory } from '../../../support/client-memory.ts'
 import { localCache } from '../../../support/local-cache.ts'
@@ -65,6 +67,22 @@ test('a payload that the memory of a connection cannot hold is refused by its le
   const client = await (await start({ cache: cacheWith(MAX_VALUE_BYTES), clientMemory: memory })).client()
   assert.match(await ask(client, 'RESTORE', 'k', '0', 'p'.repeat(200_000)), 'the payload has 200000 bytes')
   assert.is(await ask(client, 'PING'), '+PONG\r\n')
+})
+
+/** A list in one compressed listpack. Each back reference of three bytes adds 132 items. */
+function compressedList(references: number): Buffer {
+  const packed = `070000000000000101${'e0ff01'.repeat(references)}00ff`
+  const length = (bytes: number): string => `80${bytes.toString(16).padStart(8, '0')}`
+  const footer = '00'.repeat(10)
+  return Buffer.from(`120102c3${length(packed.length / 2)}${length(9 + 264 * references)}${packed}${footer}`, 'hex')
+}
+
+test('a small payload that expands to very many items is refused', () => {
+  assert.not.throws(() => loadValue(compressedList(1900)))
+  assert.throws(
+    () => loadValue(compressedList(2000)),
+    (error: unknown) => error === TOO_COSTLY,
+  )
 })
 
 test.run()
