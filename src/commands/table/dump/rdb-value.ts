@@ -351,8 +351,8 @@ class ValueLoader {
   }
 
   readonly #spend = (length: number): void => {
-    work.spend(Cost.probe + length * Cost.byte)
     this.#bytesLeft -= length
     if (this.#bytesLeft < 0) throw new MalformedError('the value is too large')
+    work.spend(Cost.probe + length * Cost.byte)
   }
 }
