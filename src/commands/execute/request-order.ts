@@ -123,13 +123,11 @@ export class RequestOrder {
   }
 
   /**
-   * Whether the waiting requests are dropped. They are once the client has left so long ago that
-   * they could overwrite newer writes, unless that would leave half of a command.
+   * Whether the commands that have not begun are dropped. They are once the client has left so long
+   * ago that they could overwrite newer writes.
    */
   get isAbandoned(): boolean {
-    if (this.#isRevoked) return true
-    if (this.#closedMs === null || this.#session.clock.now() - this.#closedMs < HALF_CLOSE_MS) return false
-    return !this.#congested.values().some(({ waiting }) => waiting?.some(({ writes, isPart }) => writes && isPart))
+    return this.#isRevoked || (this.#closedMs !== null && this.#session.clock.now() - this.#closedMs >= HALF_CLOSE_MS)
   }
 
   /** Whether a request that cannot travel in a batch would have to wait for its slot. */
@@ -356,17 +354,21 @@ export class RequestOrder {
     this.#isScheduled = true
     this.#session.clock.soon(() => {
       this.#isScheduled = false
-      if (!this.isAbandoned) this.#resume()
+      if (!this.#isRevoked) this.#resume()
     })
   }
 
   /** Begins the waiting requests that may begin now. */
   #resume(): void {
     const slice = new TimeSlice(this.#session.clock).begin()
+    const { isAbandoned } = this
     for (const lane of this.#congested) {
       const waiting = lane.waiting as Waiting[]
       for (let next = waiting[0]; next !== undefined; next = waiting[0]) {
-        if (next.writes && this.#session.server.pause !== null) {
+        const isPaused = next.writes && this.#session.server.pause !== null
+        // A split write has begun on its other slots. It is completed, after the requests before it.
+        if ((isAbandoned || isPaused) && !waiting.some(({ writes, isPart }) => writes && isPart)) {
+          if (isAbandoned) break
           this.#pauseCheck?.cancel()
           this.#pauseCheck = this.#session.clock.after(PAUSE_CHECK_MS, () => this.#schedule())
           break
@@ -385,7 +387,8 @@ export class RequestOrder {
       this.#congested.delete(lane)
       if (lane.commands === 0) this.#remove(lane)
     }
-    if (this.#barred.length > 0 && !this.#command?.room.isBehind) for (const begin of this.#barred.splice(0)) begin()
+    if (isAbandoned || this.#command?.room.isBehind) return
+    if (this.#barred.length > 0) for (const begin of this.#barred.splice(0)) begin()
   }
 }
 
