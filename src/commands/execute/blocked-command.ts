@@ -70,6 +70,8 @@ export class BlockedCommand {
       new Promise<Attempt>((resolve, reject) => {
         const wasBlocked = !isFirst
         isFirst = false
+        const tracking = command.writes ? session.tracking : null
+        for (const key of keys) tracking?.writes(key.toString('latin1'))
         let parts: AtomicCall[] = []
         const finish: AtomicDone = (...result) => {
           this.#timer?.cancel()
@@ -83,6 +85,7 @@ export class BlockedCommand {
           session.room?.release()
           const part = parts.shift()
           if (part === undefined || session.gone) {
+            tracking?.blocks()
             resolve(part === undefined ? found : 'unfit')
             return
           }
@@ -91,9 +94,10 @@ export class BlockedCommand {
             const reply = replies?.[0] ?? NO_BYTES
             if (NULL_REPLIES.some((one) => one.equals(reply))) tryNext(found)
             else if (wasBlocked && waitsForType && isWrongType(reply)) tryNext('unfit')
-            else if (wasBlocked && error?.code === 'TRY_AGAIN')
+            else if (wasBlocked && error?.code === 'TRY_AGAIN') {
+              tracking?.blocks()
               session.clock.after(RETRY_MS, () => resolve(this.#ended ? 'unfit' : attempt()))
-            else finish(...result)
+            } else finish(...result)
           }
           atomic.runAlone(part, barrier.around(tried))
         }

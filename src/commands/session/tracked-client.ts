@@ -169,6 +169,17 @@ export class TrackedClient {
     this.#current.written.add(key)
   }
 
+  /** Sends the invalidations that wait for the current command, because it blocks. */
+  blocks(): void {
+    const read = this.#current
+    if (read === null) return
+    const { changed } = read
+    read.written = null
+    // A command that reads must have them repeated after its reply.
+    if (read.keys === null) read.changed = null
+    if (changed !== null) this.#send(changed === 'all' ? null : [...changed])
+  }
+
   /**
    * Ends a tracked read. Call this after its reply was written. If a key changed during the read,
    * the key's invalidation is sent again, because the first invalidation may have reached the
