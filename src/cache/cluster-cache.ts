@@ -38,6 +38,7 @@ import { BatchSender } from './remote/batch-sender.ts'
 import { BatchServer } from './remote/batch-server.ts'
 import { ClusterCommands } from './remote/cluster-commands.ts'
 import { FanOut } from './remote/fan-out.ts'
+import { MessageWait } from './remote/message-wait.ts'
 import { keysOf, type RemoteRequest, transactionRequest } from './remote/remote-request.ts'
 import { RequestRouter } from './remote/request-router.ts'
 import { isReplicaRead, ReplicaReads } from './replica-reads.ts'
@@ -103,7 +104,8 @@ export class ClusterCache {
     const batchRunner = (counters: Counters): BatchRunner =>
       new BatchRunner(context, this.#router, this.#largeWrites, this.#operations, this.check, reads, counters)
     this.#batchRunner = batchRunner(this.#counters)
-    this.#atomicRequests = new AtomicRequests(context, this.#router, this.#executor, this.#runUnit)
+    const messages = new MessageWait(context.clock)
+    this.#atomicRequests = new AtomicRequests(context, this.#router, this.#executor, messages, this.#runUnit)
     const locks = new SlotLocks(context, this.#router)
     this.#crossSlot = new CrossSlotTransactions(context, locks, reads)
     this.#batches = new BatchSender(context, this.#router, reads, this.#counters)
@@ -121,7 +123,7 @@ export class ClusterCache {
     )
     this.orderedScan = new OrderedScan(context, fanOut)
     this.cursorScan = new CursorScan(context, fanOut)
-    this.commands = new ClusterCommands(context, fanOut)
+    this.commands = new ClusterCommands(context, fanOut, messages)
   }
 
   execute(operation: Operation, done: Done<Outcome>): void {

@@ -163,6 +163,11 @@ export const ASK_MS = 1000
  */
 export const PUBLISH_RETRY_MS = 50
 /**
+ * How long the reply of a script waits for the delivery of its messages. Lower: after a lost
+ * packet, a later message can overtake them. Higher: slower scripts while a member is silent.
+ */
+export const MAX_MESSAGE_WAIT_MS = 300
+/**
  * Two pauses of a fan-out, which is a query to all primaries. `FAN_OUT_RETRY_MS` is the pause
  * before a failed fan-out is repeated. `REPLAN_MS` is the pause before an incomplete list of
  * primaries is computed again, unless a route changes earlier. Lower: more CPU time while a slot

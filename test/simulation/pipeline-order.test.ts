@@ -1,8 +1,10 @@
 /** The rules of docs/concepts/pipelines.md. */
 import '../support/few-slots.ts'
 import { hash } from 'node:crypto'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { MAX_MESSAGE_WAIT_MS } from '../../src/cache/options.ts'
 import { MAX_BACKLOG_BYTES } from '../../src/replication/options.ts'
 import { PipelineScene } from '../support/pipeline-scene.ts'
 import { COUNT } from '../support/pipeline-uses.ts'
@@ -101,17 +103,58 @@ test('the keys that a script reads are tracked, even if an untracked command has
   scene.run.close()
 })
 
-test('a command that has begun on one slot is completed if its client leaves', () => {
-  const scene = new PipelineScene('cache')
-  const [primary, forwarder] = scene.membersFor('n')
+test('a split write is completed if its client leaves or is paused, but no later write begins', () => {
+  for (const leaves of [true, false]) {
+    const scene = new PipelineScene('cache')
+    const [primary, forwarder] = scene.membersFor('n')
+    const connection = scene.connect(forwarder)
+    connection.commandsPerTurn = 1
+    scene.setRoundTrip(300)
+    connection.send(['SET n 1', 'MSET n 2 other 2', 'SET n 3'])
+    scene.run.clock.advance(5)
+    if (leaves) connection.close()
+    else scene.ask(scene.connect(forwarder), ['CLIENT PAUSE 9000 WRITE'])
+    scene.run.clock.advance(1000)
+    assert.equal(scene.ask(scene.connect(primary), ['MGET n other']), ['*2 $1 2 $1 2'])
+    scene.run.close()
+  }
+})
+
+test('a message follows that of a script at another member, and a silent member fails no script', () => {
+  const scene = new PipelineScene('store')
+  const { network, clock } = scene.run
+  const [primary, forwarder, third] = scene.membersFor('n')
   const connection = scene.connect(forwarder)
-  connection.commandsPerTurn = 1
-  scene.setRoundTrip(300)
-  connection.send(['SET n 1', 'MSET n 2 other 2'])
-  scene.run.clock.advance(5)
-  connection.close()
-  scene.run.clock.advance(1000)
-  assert.equal(scene.ask(scene.connect(primary), ['MGET n other']), ['*2 $1 2 $1 2'])
+  const script = "EVAL return(redis.call('PUBLISH','c',1)) 1 n"
+  const heard: string[] = []
+  third.node.cache.cluster.subscribe((_, message) => heard.push(`${message}`))
+  network.cut(primary.host, third.host)
+  clock.after(50, () => network.joinAll())
+  scene.ask(connection, [script, 'PUBLISH c 2'])
+  assert.equal(heard, ['1', '2'])
+  network.cut(primary.host, third.host)
+  connection.send([script])
+  clock.advance(MAX_MESSAGE_WAIT_MS + 50)
+  assert.equal(connection.replies, [':0'])
+  scene.run.close()
+})
+
+test('an invalidation follows the reply of a blocking command, but does not wait while it blocks', async () => {
+  const scene = new PipelineScene('store')
+  const [primary] = scene.membersFor('n')
+  const [connection, other] = [scene.connect(primary), scene.connect(primary)]
+  const heard = async (): Promise<string[]> => {
+    for (let i = 0; i < 50; i++) await nextTurn(scene.run.clock.advance(2))
+    return connection.replies.splice(0)
+  }
+  const invalidation = '>2 $10 invalidate *1 $2 to'
+  scene.ask(connection, ['HELLO 3', 'CLIENT TRACKING ON BCAST PREFIX to'])
+  connection.send(['BLMOVE from to LEFT LEFT 0'])
+  assert.equal(await heard(), [])
+  other.send(['RPUSH to a'])
+  assert.equal(await heard(), [invalidation])
+  other.send(['RPUSH from b'])
+  assert.equal(await heard(), ['$1 b', invalidation])
   scene.run.close()
 })
 

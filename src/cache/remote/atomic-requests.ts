@@ -19,6 +19,7 @@ import type { Executor, Finished } from '../execute/executor.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
 import type { AckMode } from '../operation.ts'
 import { MAX_UNIT_RESULT_BYTES } from '../response-room.ts'
+import type { MessageWait } from './message-wait.ts'
 import {
   encodeError,
   encodeWindowFull,
@@ -74,14 +75,16 @@ export class AtomicRequests {
   readonly #context: Context
   readonly #router: RequestRouter
   readonly #executor: Executor
+  readonly #messages: MessageWait
   readonly #runUnit: RunUnit
   handler: AtomicHandler | null = null
 
-  constructor(context: Context, router: RequestRouter, executor: Executor, runUnit: RunUnit) {
+  constructor(context: Context, router: RequestRouter, executor: Executor, messages: MessageWait, runUnit: RunUnit) {
     const { calls, clock } = context
     this.#context = context
     this.#router = router
     this.#executor = executor
+    this.#messages = messages
     this.#runUnit = runUnit
     calls.handle(CallKind.FUNCTION, (from, body, respond) => {
       if (respond === null) return
@@ -120,7 +123,7 @@ export class AtomicRequests {
     return remote
   }
 
-  /** Executes a request here, and waits for the replicas and the disk. */
+  /** Executes a request here, and waits for the replicas, the disk and its messages. */
   execute(
     request: Parameters<RunUnit>[1],
     slot: number,
@@ -130,15 +133,22 @@ export class AtomicRequests {
     done: Finished,
   ): void {
     const { diskChanges } = this.#executor
+    const messages = this.#messages
+    const { published } = messages
+    let lastMessage = published
     let continues = false
     const run = (operations: OperationRunner): void => {
       const rest = this.#runUnit(operations, request)
+      lastMessage = messages.published
       if (!(rest instanceof Promise)) return
       continues = true
-      this.#finishLater(rest, slot, ack, diskChanges, confirmMs, done)
+      const finish: Finished = (error) => messages.after(messages.published, () => done(error))
+      this.#finishLater(rest, slot, ack, diskChanges, confirmMs, finish)
     }
     this.#executor.runFunction(run, slot, ack, confirmMs, timing, (error) => {
-      if (!continues) done(error)
+      if (continues) return
+      if (lastMessage === published) done(error)
+      else messages.after(lastMessage, () => done(error))
     })
   }
 

@@ -31,6 +31,7 @@ import {
 } from './call-table.ts'
 import type { FanOut, MemberResponse, Question } from './fan-out.ts'
 import { type Call, gather, MemberCalls } from './member-calls.ts'
+import type { MessageWait } from './message-wait.ts'
 import { WaitForReplicas } from './wait-for-replicas.ts'
 
 /**
@@ -48,6 +49,7 @@ type Sizes = readonly DatabaseSize[]
 export class ClusterCommands implements Cluster {
   readonly #context: Context
   readonly #fanOut: FanOut
+  readonly #messages: MessageWait
   readonly #disk: DiskWait
   readonly #subscribers = new Set<Subscriber>()
   readonly #calls: MemberCalls
@@ -61,11 +63,12 @@ export class ClusterCommands implements Cluster {
    */
   #nextSizes: Done<Sizes>[] | null = null
 
-  constructor(context: Context, fanOut: FanOut) {
+  constructor(context: Context, fanOut: FanOut, messages: MessageWait) {
     const { ownership } = context
     const calls = new MemberCalls(context.calls)
     this.#context = context
     this.#fanOut = fanOut
+    this.#messages = messages
     this.#disk = new DiskWait(context.store)
     this.#calls = calls
     this.#waitForReplicas = new WaitForReplicas(context)
@@ -323,7 +326,9 @@ export class ClusterCommands implements Cluster {
         else awaitLeave()
       })
     }
+    const number = this.#messages.begin()
     gather(names, tell, (untold) => {
+      this.#messages.end(number)
       // Ignore the members that have left the cluster meanwhile, because they have no subscribers.
       const left = ownership.otherMembers().filter((name) => untold.includes(name)).length
       if (left === 0) done(null, receivers)
