@@ -366,7 +366,7 @@ export class RequestOrder {
       const waiting = lane.waiting as Waiting[]
       for (let next = waiting[0]; next !== undefined; next = waiting[0]) {
         const isPaused = next.writes && this.#session.server.pause !== null
-        // A split write has begun on its other slots. It is completed, after the requests before it.
+        // A split write has begun on its other slots. It is completed, after earlier requests.
         if ((isAbandoned || isPaused) && !waiting.some(({ writes, isPart }) => writes && isPart)) {
           if (isAbandoned) break
           this.#pauseCheck?.cancel()
