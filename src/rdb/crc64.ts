@@ -3,6 +3,9 @@
 /** The polynomial with reversed bits. */
 const POLYNOMIAL = 0x95ac9329ac4bc9b5n
 
+/** V8 may enter optimized code only at the next call, so one long call can be 20 times slower. */
+const PIECE_BYTES = 16 * 1024
+
 /** Four tables: the checksum of each byte with 0 to 3 zeros after it (slicing-by-4). */
 const LOW = new Int32Array(4 * 256)
 const HIGH = new Int32Array(4 * 256)
@@ -52,5 +55,7 @@ export class Crc64 {
 
 /** Returns the checksum of `bytes[0, end)` as 8 bytes, the lowest first. */
 export function crc64(bytes: Buffer, end: number = bytes.length): Buffer {
-  return new Crc64().update(bytes, 0, end).digest()
+  const sum = new Crc64()
+  for (let at = 0; at < end; at += PIECE_BYTES) sum.update(bytes, at, Math.min(end, at + PIECE_BYTES))
+  return sum.digest()
 }
