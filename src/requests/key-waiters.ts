@@ -37,7 +37,8 @@ interface Waiter {
    * The result of the latest attempt to execute the request. Attempts of one request never overlap.
    */
   last: Promise<Attempt>
-  isTried: boolean
+  /** The number of notifications before the latest attempt began. `null` before the first one. */
+  triedAt: number | null
   ended: boolean
 }
 
@@ -49,6 +50,8 @@ interface Queue {
    * True if the waiters must be tried again, because the key has changed or a waiter has arrived.
    */
   isDue: boolean
+  /** The number of the latest notification of this queue, among those of all queues. */
+  notifiedAt: number
   isServing: boolean
   /**
    * True if the last attempt of a waiting request found nothing under the key, and the key has not
@@ -64,6 +67,7 @@ export class KeyWaiters implements ChangeListener {
   readonly #clock: Clock
   readonly #mayHelp: (event: KeyEvent) => boolean
   readonly #queues = new Map<string, Queue>()
+  #notifications = 0
   #stopObserving: (() => void) | null = null
 
   /**
@@ -93,11 +97,12 @@ export class KeyWaiters implements ChangeListener {
    */
   wait(request: WaitingRequest): () => Promise<boolean> {
     const names = [...new Set(request.keys.map((key) => nameOf(key.toString('latin1'), request.database)))]
-    const waiter: Waiter = { request, names, last: Promise.resolve('nothing'), isTried: false, ended: false }
+    const waiter: Waiter = { request, names, last: Promise.resolve('nothing'), triedAt: null, ended: false }
     for (const name of names) {
       const queue = this.#queues.get(name) ?? {
         waiters: new Set(),
         isDue: false,
+        notifiedAt: 0,
         isServing: false,
         isEmpty: false,
         consumers: 0,
@@ -108,7 +113,7 @@ export class KeyWaiters implements ChangeListener {
       if (!queue.isEmpty || queue.consumers > 0) this.#notify(queue)
     }
     // A request without keys would never be tried. Try it once, so that it can report its error.
-    if (names.length === 0) void this.#attempt(waiter)
+    if (names.length === 0) void this.#attempt(waiter, 0)
     this.#stopObserving ??= this.#cluster.observe(this, () => this.reset())
     return async () => {
       this.#remove(waiter)
@@ -134,6 +139,7 @@ export class KeyWaiters implements ChangeListener {
 
   #notify(queue: Queue): void {
     queue.isDue = true
+    queue.notifiedAt = ++this.#notifications
     queue.isEmpty = false
     if (!queue.isServing) void this.#serve(queue)
   }
@@ -148,8 +154,8 @@ export class KeyWaiters implements ChangeListener {
       const emptyGroups = new Set<string | undefined>()
       for (const waiter of queue.waiters) {
         const { group } = waiter.request
-        if (emptyGroups.has(group) && (waiter.isTried || group === undefined)) continue
-        if ((await this.#attempt(waiter)) !== 'nothing') continue
+        if (emptyGroups.has(group) && (waiter.triedAt !== null || group === undefined)) continue
+        if ((await this.#attempt(waiter, queue.notifiedAt)) !== 'nothing') continue
         emptyGroups.add(group)
         if (group !== undefined || queue.consumers > 0) continue
         queue.isEmpty = !queue.isDue
@@ -159,10 +165,12 @@ export class KeyWaiters implements ChangeListener {
     queue.isServing = false
   }
 
-  #attempt(waiter: Waiter): Promise<Attempt> {
+  #attempt(waiter: Waiter, notifiedAt: number): Promise<Attempt> {
     waiter.last = waiter.last.then(async (last) => {
       if (waiter.ended) return last === 'done' ? last : 'unfit'
-      waiter.isTried = true
+      // An attempt looks at all keys. One attempt for each key would take quadratic time.
+      if (waiter.triedAt !== null && waiter.triedAt >= notifiedAt) return last
+      waiter.triedAt = this.#notifications
       const result = await waiter.request.attempt()
       if (result === 'done') this.#remove(waiter)
       return result

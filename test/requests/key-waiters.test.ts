@@ -134,4 +134,18 @@ test('an invalidation of its stream wakes a consumer, and other invalidations do
   assert.is(attempts, 1)
 })
 
+test('one attempt covers all keys of a request, and a later change causes another', async () => {
+  const workers = new Workers()
+  const keys = ['a', 'b', 'c'].map((key) => Buffer.from(key))
+  let attempts = 0
+  workers.wait('many', keys, () => {
+    attempts++
+    return 'nothing'
+  })
+  await settled()
+  assert.is(attempts, 1)
+  await workers.push(0, keys[1])
+  assert.is(attempts, 2)
+})
+
 test.run()
