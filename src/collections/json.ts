@@ -42,7 +42,12 @@ export function showAsJson(entry: Entry): CacheError | null {
   if (!isCollection(kind)) return null
   const out = new ByteWriter(Math.ceil((valueEnd - valueStart) * TEXT_PER_STORED_BYTE))
   collection.open(value, valueStart, valueEnd)
-  if (work.attempt(() => (kind === ValueKind.Stream ? writeEntries(out) : writeItems(out))) === TOO_COSTLY) {
+  const convert = (): void => {
+    work.reserve((valueEnd - valueStart) * Cost.sentByte)
+    if (kind === ValueKind.Stream) writeEntries(out)
+    else writeItems(out)
+  }
+  if (work.attempt(convert) === TOO_COSTLY) {
     out.recycle()
     return TOO_COSTLY
   }
