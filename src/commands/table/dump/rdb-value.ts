@@ -25,7 +25,7 @@ import { ByteReader, ByteWriter, MalformedError } from '../../../lib/bytes.ts'
 import { tableOf } from '../../../lib/codes.ts'
 import { type Entry, isCollection, ValueKind } from '../../../model/entry.ts'
 import type { CollectionKind } from '../../../model/item.ts'
-import { Cost, TOO_COSTLY, work } from '../../../model/work.ts'
+import { Cost, work } from '../../../model/work.ts'
 import { type Each, readIntset, readListpack, readZiplist } from '../../../rdb/compact-lists.ts'
 import { Crc64, crc64 } from '../../../rdb/crc64.ts'
 import {
@@ -53,6 +53,7 @@ const FOOTER_BYTES = 2 + CHECKSUM_BYTES
  * would let a small request use the whole work budget.
  */
 const MAX_EXTRA_ITEMS = 250_000
+const TOO_MANY_ITEMS = `ERR the value is over the limit of one item per byte plus ${MAX_EXTRA_ITEMS} items for RESTORE: dump it with rdbcompression no`
 
 const TYPE_STRING = 0
 const TYPE_LIST = 1
@@ -336,7 +337,7 @@ class ValueLoader {
 
   readonly #add: Each = (bytes, start, end) => {
     work.spend(Cost.probe)
-    if (--this.#itemsLeft < 0) throw TOO_COSTLY
+    if (--this.#itemsLeft < 0) throw new ReplyError(TOO_MANY_ITEMS)
     this.#checkItem(end - start)
     this.#items.addString(bytes, start, end)
   }

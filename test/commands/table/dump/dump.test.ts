@@ -2,7 +2,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { JackdawClient } from '../../../../packages/client/src/index.ts'
 import { loadValue } from '../../../../src/commands/table/dump/rdb-value.ts'
-import { TOO_COSTLY } from '../../../../src/model/work.ts'
 import { bulks, type Client, serversOf, startServer } from '../../../protocols/resp/harness.ts'
 import { clientMemory } from '../../../support/client-memory.ts'
 import { localCache } from '../../../support/local-cache.ts'
@@ -81,7 +80,7 @@ test('a small payload that expands to very many items is refused', () => {
   assert.not.throws(() => loadValue(compressedList(1900)))
   assert.throws(
     () => loadValue(compressedList(2000)),
-    (error: unknown) => error === TOO_COSTLY,
+    /one item per byte/,
   )
 })
 
