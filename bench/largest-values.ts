@@ -9,8 +9,10 @@
  * worst member's longest wait of another client, its CPU time in that wait, and its memory. After
  * each value of smallest items, all members are killed and start from their volumes.
  *
- * `--only` selects by "value: case". `--small` uses small values
- * and a small heap, needs no root, and ignores what depends on the speed of the machine.
+ * A wait of over a second for each command fails, unless it is under twice that at Valkey.
+ *
+ * `--only` selects by "value: case". `--small` uses small values and a small heap, needs no root,
+ * and ignores what depends on the speed of the machine.
  */
 
 import { writeFileSync } from 'node:fs'
@@ -21,6 +23,7 @@ import { formatVersion } from '../src/model/version.ts'
 import { LUA, TYPES } from './command-cases.ts'
 import { casesOf, checkCases, expand, mostRepetitions } from './largest/cases.ts'
 import { Pod } from './largest/pods.ts'
+import { waitAtValkey } from './largest/rival.ts'
 import { largestDump, largestValue, type Shape, shapesOf } from './largest/values.ts'
 import { BOTH_CORES } from './machine.ts'
 import { jackdawMembers } from './servers.ts'
@@ -172,13 +175,26 @@ async function findPrimary(): Promise<void> {
   primaryAt = Number(primary?.at(-1) ?? primaryAt)
 }
 
+function smallValues({ type }: Shape): string[] {
+  return [...(TYPES[type]?.fill(1) ?? []), 'COPY K {1}S', 'COPY K S']
+}
+
+/** Whether a wait is under twice that at Valkey. */
+async function isLikeValkey(shape: Shape, commands: Commands, waitMs: number): Promise<boolean> {
+  const prepare = smallValues(shape).map((command) => command.split(' ').map(resolver('')))
+  const keys = ['{0}K', '{0}L'].filter((key) => commands.some((words) => words.includes(key)))
+  const rivalMs = await waitAtValkey(shape, prepare, keys, commands)
+  console.log(`${rivalMs.toFixed(0).padStart(5)} ms at Valkey`)
+  return waitMs < 2 * rivalMs
+}
+
 /** Creates `K`, `L`, `S` and `DUMPED`. */
 async function fill(shape: Shape): Promise<void> {
   placeholders['DUMPED'] = largestDump(shape, SCALE).toString('latin1')
   const value = largestValue(shape, SCALE)
   writeFileSync(VALUE_FILE, value.valueBytes())
   await ask('DEL K L S T {1}S {1}T')
-  for (const command of [...(TYPES[shape.type]?.fill(1) ?? []), 'COPY K {1}S', 'COPY K S']) await ask(command)
+  for (const command of smallValues(shape)) await ask(command)
   await ask(`LOAD K ${value.kind} ${VALUE_FILE}`)
   await ask('COPY K L')
   if (Number(await ask('MEMORY USAGE L')) < value.valueBytes().length) throw new Error('the value was lost')
@@ -200,12 +216,12 @@ async function run(shape: Shape, text: string, way: string, count: number): Prom
   )
   const column = (value: number): string => value.toFixed(0).padStart(5)
   const line = `${column(waitMs)} ms ${column(busyMs)} ms CPU ${column(bytes / MIB)} MiB  ${running}  ${error.slice(0, 70)}`
-  const isSlow =
-    way !== 'clients' &&
-    (Math.min(waitMs, busyMs) > STALL_MS || (TIMED_OUT.test(error) && !/64 MiB|hash tag/.test(error)))
-  const isBroken = BROKEN.test(error)
   console.log(line)
-  check(!isBroken && (options.small || !isSlow), line)
+  const stallMs = Math.min(waitMs, busyMs)
+  const isSlow = async (): Promise<boolean> =>
+    (TIMED_OUT.test(error) && !/64 MiB|hash tag/.test(error)) ||
+    (stallMs > commands.length * STALL_MS && !(await isLikeValkey(shape, commands, stallMs)))
+  check(!BROKEN.test(error) && (options.small || way === 'clients' || !(await isSlow())), line)
   return error
 }
 
