@@ -2,6 +2,10 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { JackdawClient } from '../../../../packages/client/src/index.ts'
 import { loadValue } from '../../../../src/commands/table/dump/rdb-value.ts'
+import { ByteWriter } from '../../../../src/lib/bytes.ts'
+import { MAX_WORK_NS, TOO_COSTLY, work } from '../../../../src/model/work.ts'
+import { ListpackWriter } from '../../../../src/rdb/compact-lists.ts'
+import { writeRdbString } from '../../../../src/rdb/strings.ts'
 import { bulks, type Client, serversOf, startServer } from '../../../protocols/resp/harness.ts'
 import { clientMemory } from '../../../support/client-memory.ts'
 import { localCache } from '../../../support/local-cache.ts'
@@ -82,6 +86,19 @@ test('a small payload that expands to very many items is refused', () => {
     () => loadValue(compressedList(2000)),
     /one item per byte/,
   )
+})
+
+test('the deleted entries of a dumped stream count as work', () => {
+  const node = new ListpackWriter().begin().integer(0).integer(0).integer(0).integer(0)
+  // The flags for "deleted" and "common fields", the ID, and the number of parts.
+  for (let i = 0; i < 100_000; i++) node.integer(3).integer(0).integer(0).integer(3)
+  const payload = new ByteWriter(64).u8(15).u8(1)
+  for (const bytes of [Buffer.alloc(16), node.end()]) writeRdbString(payload, bytes, 0, bytes.length)
+  const load = (): void => {
+    work.extend(-2 * MAX_WORK_NS)
+    loadValue(payload.raw(Buffer.alloc(14)).view())
+  }
+  assert.is(work.attempt(load), TOO_COSTLY)
 })
 
 test.run()
