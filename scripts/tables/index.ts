@@ -112,7 +112,7 @@ function metrics(): string {
   registerNodeMetrics(described, new SystemClock(), nothing)
   registerSizeMetrics(described, { containerLimitBytes: null, targetBytes: 0 })
   registerMissMetrics(described, nothing, nothing)
-  registerPersistenceMetrics(described, null)
+  registerPersistenceMetrics(described, null, () => 0)
   registerProtocolMetrics(described, nothing, nothing, nothing)
   const rows = described
     .list()

@@ -90,6 +90,8 @@ export interface AtomicRequest {
    * over its memory limit, their writes are refused.
    */
   readonly stores: boolean
+  /** True if no operation writes. The request then does not wait for a slow disk. */
+  readonly isReadOnly?: boolean
   /**
    * The acknowledgement mode: how many replicas must have the writes before the request is
    * answered.

@@ -11,6 +11,7 @@ import type { AtomicHandler, AtomicRequest } from './cache.ts'
 import type { Context } from './context.ts'
 import { type CacheStats, Counters } from './counters.ts'
 import { type BatchResponses, BatchRunner } from './execute/batch-runner.ts'
+import { DiskGate } from './execute/disk-gate.ts'
 import { DiskWait } from './execute/disk-wait.ts'
 import { Executor, type Finished, reportOutcome, strongestAck, unchangedError } from './execute/executor.ts'
 import { LargeWrites } from './execute/large-writes.ts'
@@ -75,6 +76,7 @@ export class ClusterCache {
   readonly #batchRunner: BatchRunner
   readonly #executor: Executor
   readonly #disk: DiskWait
+  readonly #gate: DiskGate
   readonly #largeWrites: LargeWrites
   readonly #confirmMs: number
   readonly #router: RequestRouter
@@ -98,16 +100,17 @@ export class ClusterCache {
     const reads = new ReplicaReads(context, clusterInfo, this.#counters)
     this.#replicaReads = reads
     this.#disk = new DiskWait(store)
-    this.#executor = new Executor(this.#operations, ownership, this.#disk)
+    this.#gate = new DiskGate(context, this.#counters)
+    this.#executor = new Executor(this.#operations, ownership, this.#disk, this.#gate)
     this.#confirmMs = forwardTimeoutMs * CONFIRM_SHARE
-    this.#router = new RequestRouter(context, this.#executor, this.#largeWrites, reads, this.#counters)
+    this.#router = new RequestRouter(context, this.#executor, this.#largeWrites, reads, this.#counters, this.#gate)
     const batchRunner = (counters: Counters): BatchRunner =>
       new BatchRunner(context, this.#router, this.#largeWrites, this.#operations, this.check, reads, counters)
     this.#batchRunner = batchRunner(this.#counters)
     const messages = new MessageWait(context.clock)
     this.#atomicRequests = new AtomicRequests(context, this.#router, this.#executor, messages, this.#runUnit)
     const locks = new SlotLocks(context, this.#router)
-    this.#crossSlot = new CrossSlotTransactions(context, locks, reads)
+    this.#crossSlot = new CrossSlotTransactions(context, locks, reads, this.#gate)
     this.#batches = new BatchSender(context, this.#router, reads, this.#counters)
     const peerRunner = batchRunner(this.#peerCounters)
     new BatchServer(
@@ -123,7 +126,7 @@ export class ClusterCache {
     )
     this.orderedScan = new OrderedScan(context, fanOut)
     this.cursorScan = new CursorScan(context, fanOut)
-    this.commands = new ClusterCommands(context, fanOut, messages)
+    this.commands = new ClusterCommands(context, fanOut, messages, this.#gate)
   }
 
   execute(operation: Operation, done: Done<Outcome>): void {
@@ -142,7 +145,7 @@ export class ClusterCache {
     }
     this.#counters.count(operation.code)
     const here = this.#isWhollyHere(slot) || this.#mayReadHere(operation, slot)
-    if (!here || !this.#largeWrites.mayBegin(slot, operation.bytes)) {
+    if (!here || this.#gate.stops(operation) || !this.#largeWrites.mayBegin(slot, operation.bytes)) {
       this.#forward(operation, slot, done)
       return
     }
@@ -258,7 +261,10 @@ export class ClusterCache {
       slots.size === 1
         ? this.#isWhollyHere(slot) || operations.every((operation) => this.#mayReadHere(operation, slot))
         : strongestAck(operations) === AckMode.Local && areAllHere()
-    if (mayRunHere && operations.every(({ bytes }) => this.#largeWrites.mayBegin(slot, bytes))) {
+    if (
+      mayRunHere &&
+      operations.every((one) => !this.#gate.stops(one) && this.#largeWrites.mayBegin(slot, one.bytes))
+    ) {
       this.#counters.localTotal++
       if (unit !== undefined) unit.batch = EXECUTED
       this.#executor.runAll(operations, slot, this.#confirmMs, counted, done)
@@ -268,13 +274,18 @@ export class ClusterCache {
     if (slots.size === 1) this.#forwardUnit(transactionRequest(list, slot, this.#executor, counted, done), unit)
     else if (!mayRunHere) this.#transactAcross(list, room, counted, done)
     else {
-      // This member is the primary of all slots, but a large write must first wait for memory. Wait
-      // without locking the slots, because locking would copy the old values and fail if they are
-      // too large.
+      // This member is the primary of all slots, but a write must first wait for memory or the
+      // disk. Wait without locking the slots, because locking would copy the old values and fail if
+      // they are too large.
       const largestBytes = list.reduce((most, { bytes }) => Math.max(most, bytes), 0)
-      this.#largeWrites.wait(slot, largestBytes, () => {
+      const begin = (): void => {
         if (!areAllHere() || requesterOf(list)?.gone === true) this.#transactAcross(list, room, counted, done)
         else this.#executor.runAll(list, slot, this.#confirmMs, counted, done)
+      }
+      this.#largeWrites.wait(slot, largestBytes, () => {
+        if (this.#gate.delays)
+          this.#gate.wait({ bytes: list.reduce((sum, { bytes }) => sum + bytes, 0), begin, fail: done })
+        else begin()
       })
     }
   }
@@ -327,7 +338,7 @@ export class ClusterCache {
     const isHere = isOnOneSlot
       ? this.#isWhollyHere(slot)
       : ack === AckMode.Local && slots.every((other) => this.#isWhollyHere(other))
-    if (isHere) {
+    if (isHere && (request.isReadOnly || !this.#gate.delays)) {
       this.#counters.localTotal++
       if (unit !== undefined) unit.batch = EXECUTED
       this.#atomicRequests.execute(request, slot, ack, this.#confirmMs, timing, done)
@@ -356,6 +367,8 @@ export class ClusterCache {
      * decision.
      */
     let admission: UnitAdmission | null = null
+    // The locks of a transaction over several slots tell whether their primaries refuse writes.
+    const isRefused = entries === this.#operations && this.#gate.refuses
     const runCounted = (operation: Operation): Outcome => {
       const outcome = entries.runInUnit(operation)
       this.#counters.count(operation.code)
@@ -366,6 +379,7 @@ export class ClusterCache {
       operation.origin = origin
       const refusal = this.check.refusalOf(operation)
       if (refusal !== null) throw refusal
+      if (isRefused && operationRow(operation.code)?.writes) throw this.#gate.refusal()
       if (admission === null) return runCounted(operation)
       return unit.run(admission, () => {
         const outcome = runCounted(operation)

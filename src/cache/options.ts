@@ -18,6 +18,8 @@ export const MAX_QUEUED_BYTES = 64 * 1024 * 1024
  * slot has no primary.
  */
 export const QUEUE_RETRY_MS = 20
+/** How often writes that wait for the disk check it. Higher: a fast disk idles between bursts. */
+export const DISK_CHECK_MS = 2
 /**
  * A callback that has run for this long executes no further queued or forwarded request. Higher:
  * large commands that arrive together pause the member for longer.

@@ -436,7 +436,11 @@ export interface Copy {
 export interface TransferOfferResponse {
   /** Identifies the transfer in the replication stream and in TransferStatusRequest. */
   readonly number: number;
-  readonly accepted: Slots | undefined;
+  readonly accepted:
+    | Slots
+    | undefined;
+  /** As a primary, the receiver would refuse writes, because its volume is full or failing. */
+  readonly isDiskFailing?: boolean | undefined;
 }
 
 export interface TransferStatusRequest {
@@ -581,6 +585,8 @@ export interface ClockResponse {
   /** The highest version that the receiver knows. */
   readonly latest: Stamp | undefined;
   readonly stampMs: number;
+  /** The receiver is a primary that refuses writes, because its volume is full or failing. */
+  readonly isDiskFailing?: boolean | undefined;
 }
 
 export interface FlushRequest {
@@ -648,6 +654,10 @@ export interface LockResponse {
   readonly missing: readonly KeyVersion[];
   /** The primary, or a replica of one of the slots, has no memory for a further value. */
   readonly isFull: boolean;
+  /** The primary refuses writes, because its volume is full or failing. */
+  readonly isDiskFailing?:
+    | boolean
+    | undefined;
   /** Consecutive entries. */
   readonly entries: Buffer;
 }
@@ -731,6 +741,14 @@ export interface MemberStats {
   /** 16 hexadecimal digits. */
   readonly digest: string;
   readonly followers: readonly Follower[];
+  readonly volume?: VolumeStats | undefined;
+}
+
+export interface VolumeStats {
+  readonly usedBytes: number;
+  readonly capacityBytes: number;
+  /** The volume is full or failing, or its files lack changes. */
+  readonly isFailing: boolean;
 }
 
 /** A member that replicates slots of the responding member. */
@@ -2574,7 +2592,7 @@ export const Copy: MessageFns<Copy> = {
 };
 
 function createBaseTransferOfferResponse(): TransferOfferResponse {
-  return { number: 0, accepted: undefined };
+  return { number: 0, accepted: undefined, isDiskFailing: undefined };
 }
 
 export const TransferOfferResponse: MessageFns<TransferOfferResponse> = {
@@ -2584,6 +2602,9 @@ export const TransferOfferResponse: MessageFns<TransferOfferResponse> = {
     }
     if (message.accepted !== undefined) {
       Slots.encode(message.accepted, writer.uint32(18).fork()).join();
+    }
+    if (message.isDiskFailing !== undefined) {
+      writer.uint32(24).bool(message.isDiskFailing);
     }
     return writer;
   },
@@ -2615,6 +2636,14 @@ export const TransferOfferResponse: MessageFns<TransferOfferResponse> = {
             }
 
             message.accepted = Slots.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isDiskFailing = reader.bool();
             continue;
           }
         }
@@ -3928,7 +3957,7 @@ export const ClockRequest: MessageFns<ClockRequest> = {
 };
 
 function createBaseClockResponse(): ClockResponse {
-  return { latest: undefined, stampMs: 0 };
+  return { latest: undefined, stampMs: 0, isDiskFailing: undefined };
 }
 
 export const ClockResponse: MessageFns<ClockResponse> = {
@@ -3938,6 +3967,9 @@ export const ClockResponse: MessageFns<ClockResponse> = {
     }
     if (message.stampMs !== 0) {
       writer.uint32(16).uint64(message.stampMs);
+    }
+    if (message.isDiskFailing !== undefined) {
+      writer.uint32(24).bool(message.isDiskFailing);
     }
     return writer;
   },
@@ -3969,6 +4001,14 @@ export const ClockResponse: MessageFns<ClockResponse> = {
             }
 
             message.stampMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isDiskFailing = reader.bool();
             continue;
           }
         }
@@ -4478,7 +4518,15 @@ export const LockRequest: MessageFns<LockRequest> = {
 };
 
 function createBaseLockResponse(): LockResponse {
-  return { failure: undefined, remote: [], leases: [], missing: [], isFull: false, entries: Buffer.alloc(0) };
+  return {
+    failure: undefined,
+    remote: [],
+    leases: [],
+    missing: [],
+    isFull: false,
+    isDiskFailing: undefined,
+    entries: Buffer.alloc(0),
+  };
 }
 
 export const LockResponse: MessageFns<LockResponse> = {
@@ -4497,6 +4545,9 @@ export const LockResponse: MessageFns<LockResponse> = {
     }
     if (message.isFull !== false) {
       writer.uint32(40).bool(message.isFull);
+    }
+    if (message.isDiskFailing !== undefined) {
+      writer.uint32(48).bool(message.isDiskFailing);
     }
     if (message.entries.length !== 0) {
       writer.uint32(122).bytes(message.entries);
@@ -4555,6 +4606,14 @@ export const LockResponse: MessageFns<LockResponse> = {
             }
 
             message.isFull = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.isDiskFailing = reader.bool();
             continue;
           }
           case 15: {
@@ -5184,6 +5243,7 @@ function createBaseMemberStats(): MemberStats {
     maxBytes: 0,
     digest: "",
     followers: [],
+    volume: undefined,
   };
 }
 
@@ -5212,6 +5272,9 @@ export const MemberStats: MessageFns<MemberStats> = {
     }
     for (const v of message.followers) {
       Follower.encode(v!, writer.uint32(66).fork()).join();
+    }
+    if (message.volume !== undefined) {
+      VolumeStats.encode(message.volume, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -5291,6 +5354,82 @@ export const MemberStats: MessageFns<MemberStats> = {
             }
 
             message.followers.push(Follower.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.volume = VolumeStats.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseVolumeStats(): VolumeStats {
+  return { usedBytes: 0, capacityBytes: 0, isFailing: false };
+}
+
+export const VolumeStats: MessageFns<VolumeStats> = {
+  encode(message: VolumeStats, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.usedBytes !== 0) {
+      writer.uint32(9).double(message.usedBytes);
+    }
+    if (message.capacityBytes !== 0) {
+      writer.uint32(17).double(message.capacityBytes);
+    }
+    if (message.isFailing !== false) {
+      writer.uint32(24).bool(message.isFailing);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeStats {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeStats() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.usedBytes = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.capacityBytes = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isFailing = reader.bool();
             continue;
           }
         }

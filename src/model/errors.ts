@@ -166,6 +166,13 @@ export const ERRORS = {
     'no',
     'The memory limit is reached and no entry may be evicted.',
   ),
+  DISK_FAILING: row(
+    507,
+    'MISCONF',
+    GRPC_RESOURCE_EXHAUSTED,
+    'no',
+    'The volume of the primary is full or failing, so the store refuses writes. Nothing was written.',
+  ),
   TRY_AGAIN: row(
     503,
     'TRYAGAIN',

@@ -9,7 +9,23 @@ import type { InvalidationRule } from './invalidation-rule.ts'
 import type { SlotSet } from './slot-set.ts'
 import type { TagRule } from './tags.ts'
 
+export interface VolumeStats {
+  readonly usedBytes: number
+  /** 0 if the size is unknown. */
+  readonly capacityBytes: number
+  /** Whether the volume is full or failing, or its files lack changes. */
+  readonly isFailing: boolean
+}
+
 export interface StoreLog {
+  /**
+   * What a primary must do with a write of a client that has not begun: `wait` while the disk is
+   * behind, and `refuse` while it is full or failing. Always `accept` in a cache.
+   */
+  readonly admission: 'accept' | 'wait' | 'refuse'
+  /** Whether the log has dropped changes that no snapshot has saved yet. */
+  readonly hasGap: boolean
+  readonly volume: VolumeStats
   /**
    * The replication state of the slots that this member stores (their terms and replication
    * positions), as encoded records, oldest first. The first record covers all slots, and each later

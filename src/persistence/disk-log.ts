@@ -3,8 +3,8 @@
  *
  * Changes are collected and written in batches, in the background. `everysec` syncs the file once a
  * second, as Redis does, so a power cut loses about the last second. With `always`, each batch is
- * synced, and the responses to its writes wait for that. Nothing else waits for the disk. A batch
- * never ends within an atomic unit, and recovery reads whole batches.
+ * synced, and the responses to its writes wait for that. A batch never ends within an atomic unit,
+ * and recovery reads whole batches.
  *
  * A log that has grown too large is replaced: a new log begins, and then all entries are written to
  * a snapshot, while requests are served. The older files are deleted when the snapshot is complete.
@@ -16,6 +16,12 @@
  * snapshot is complete, the files have a gap. An empty marker file records the gap, so that a
  * restart knows that values may be outdated. With `always`, no marker is needed, because no write
  * is acknowledged after a gap.
+ *
+ * A store avoids gaps. Its primary asks `admission` before each write, and so waits for a slow disk
+ * (`backlog.ts`) and stops shortly before the volume is full. If a write to the file fails all the
+ * same, the log is stuck: it keeps the changes, and repeats the write every second. A marker exists
+ * meanwhile, in case the process ends. A failed sync is still a gap, because the kernel may have
+ * dropped the pages. So is an overflow on a replica, whose stream never waits for the disk.
  */
 
 import { AssertionError } from 'node:assert'
@@ -27,11 +33,12 @@ import { MIN_DELTA_BYTES } from '../model/delta.ts'
 import type { Entry } from '../model/entry.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import { SlotSet } from '../model/slot-set.ts'
-import type { StoreLog } from '../model/store-log.ts'
+import type { StoreLog, VolumeStats } from '../model/store-log.ts'
 import type { TagRule } from '../model/tags.ts'
-import type { DiskDone, DiskFile } from './disk.ts'
+import { Backlog } from './backlog.ts'
+import { type DiskDone, type DiskFile, isExisting } from './disk.ts'
 import { LogFolder } from './log-folder.ts'
-import { BATCH_BYTES, BATCH_HEADER_BYTES, BatchWriter, fileHeader } from './records.ts'
+import { BATCH_BYTES, BATCH_HEADER_BYTES, BatchWriter, fileHeader, MAX_BATCH_BYTES } from './records.ts'
 import { type Recovered, type RecoveredStore, Recovery } from './recovery.ts'
 import { type LoggedStore, Snapshot, type SnapshotParts } from './snapshot.ts'
 
@@ -45,9 +52,11 @@ const WRITE_MS = 20
 const SYNC_MS = 1000
 /**
  * The limit for changes that wait to be written. Above it, the log drops them and starts over with
- * a snapshot.
+ * a snapshot. The largest atomic unit or single change among them does not count.
  */
 const MAX_WAITING_BYTES = 64 * 1024 * 1024
+/** The limit including that largest unit. The free memory of the store is added to it. */
+const MAX_WAITING_BYTES_WITH_UNIT = 128 * 1024 * 1024
 /**
  * A stricter limit for the changes that wait to be written to disk. It applies when a large record
  * (`MIN_POOLED_BYTES` or more) is added, because the member also needs memory to receive and
@@ -61,12 +70,21 @@ const MAX_WAITING_BYTES_IF_POOLED = 32 * 1024 * 1024
  */
 const MIN_REWRITE_BYTES = 64 * 1024 * 1024
 const LOG_SHARE = 3 / 4
+/** In a store, this share of the free space replaces `MIN_REWRITE_BYTES` if it is less. */
+const FREE_SHARE = 1 / 4
+/**
+ * A store refuses writes while less space is free than the smaller of this size and this share of
+ * the volume. The reserve takes the last write that was accepted, and the records of a restart.
+ */
+const RESERVE_BYTES = 64 * 1024 * 1024
+const RESERVE_SHARE = 1 / 16
 /** Backpressure: old copies are put back only while fewer bytes than this wait for the disk. */
 const BEHIND_BYTES = 4 * 1024 * 1024
 /** The shortest time between two attempts to recover from a failure with a snapshot. */
 const RETRY_MS = 10_000
 const TOO_SLOW = 'the disk is slower than the changes'
 const NO_LOG = 'the log that belongs to the snapshot has failed'
+const NO_ROOM = 'the volume has no room for a snapshot'
 const TOO_LARGE = 'a transaction or script has written more than the log can hold'
 
 export interface DiskLogParts extends SnapshotParts {
@@ -87,15 +105,13 @@ export interface DiskLogStats {
   readonly failuresTotal: number
   /** The free space on the data volume in bytes, as measured about a second ago. */
   readonly freeBytes: number
+  readonly capacityBytes: number
   /** When the last snapshot was complete, in ms since 1970. 0: none yet. */
   readonly snapshotMs: number
   /** The changes of this process that are not in the last complete snapshot. */
   readonly changesSinceSnapshot: number
   readonly isWritingSnapshot: boolean
-  /**
-   * Whether writing has failed. Some changes are then only in memory until the next snapshot is
-   * complete.
-   */
+  /** See `VolumeStats.isFailing`. */
   readonly hasFailed: boolean
 }
 
@@ -119,6 +135,7 @@ export class DiskLog implements StoreLog {
   readonly held = new SlotSet()
   readonly #parts: DiskLogParts
   readonly #folder: LogFolder
+  readonly #backlog = new Backlog()
   /**
    * The log file that gets new changes. `null` before the first one is created, and after a
    * failure.
@@ -126,10 +143,10 @@ export class DiskLog implements StoreLog {
   #file: DiskFile | null = null
   /**
    * The sequence numbers of two log files: the last one that was opened for writing, and the last
-   * one that the log tried to create.
+   * one that exists. Recovery takes a number that was skipped for a missing file.
    */
   #number: number
-  #triedNumber: number
+  #lastNumber: number
   /**
    * Whether changes are collected for writing. After a disk failure, they are ignored until a new
    * log file begins. The snapshot that starts with that file includes their effects.
@@ -141,7 +158,24 @@ export class DiskLog implements StoreLog {
    */
   #gapAfter: number | null = null
   #batch = new BatchWriter()
+  /** The batch that is being written, or whose write must be repeated. Otherwise empty. */
   #spare = new BatchWriter()
+  /** The value of `changes` at the end of the batch in `#spare`. */
+  #spareChanges = 0
+  /** Whether the log of a store keeps changes that it has failed to write. */
+  #isStuck = false
+  #mayRepeatWrite = false
+  /**
+   * From a failed write until the kept changes are in the files: the number of their marker, and
+   * the value of `changes` when the log was last stuck.
+   */
+  #kept: { readonly after: number; readonly changes: number } | null = null
+  /** The size of `#batch` at the end of the last atomic unit or single change. */
+  #unitStart = 0
+  /** The size of the largest unit or single change in `#batch`, and in `#spare`. */
+  #largestBytes = 0
+  #largestSpareBytes = 0
+  #wasRefusing = false
   /**
    * The next log file, or `creating` while it is being created. Until the log has switched to it,
    * changes go to the current file.
@@ -149,6 +183,8 @@ export class DiskLog implements StoreLog {
   #next: DiskFile | 'creating' | null = null
   /** True while a batch is being written, or the log is switching to the next file. */
   #isBusy = false
+  /** True while the disk reads the buffers of `#spare`. */
+  #isWriting = false
   /** The number of syncs in progress. A sync can overlap with the write of a batch. */
   #syncs = 0
   /**
@@ -202,7 +238,7 @@ export class DiskLog implements StoreLog {
     this.featureLevel = featureLevel
     this.syncsWrites = parts.sync === 'always'
     this.#number = lastNumber
-    this.#triedNumber = lastNumber
+    this.#lastNumber = lastNumber
     if (parts.recovered.hasHolds) this.#batch.holdsAbandoned()
     this.rewrite()
     this.#tick()
@@ -223,6 +259,45 @@ export class DiskLog implements StoreLog {
     return this.#batch.bytes + this.#spare.bytes
   }
 
+  /** The space that will be free when the waiting changes are written. */
+  get #roomBytes(): number {
+    const { capacityBytes, freeBytes } = this.#folder
+    return capacityBytes === 0 ? Number.POSITIVE_INFINITY : freeBytes - this.#waitingBytes
+  }
+
+  get #isFull(): boolean {
+    return this.#parts.isStore && this.#roomBytes < Math.min(RESERVE_BYTES, this.#folder.capacityBytes * RESERVE_SHARE)
+  }
+
+  get #isFailing(): boolean {
+    return !this.#collects || this.hasGap || this.#isStuck || this.#backlog.isHung || this.#isFull
+  }
+
+  /** Whether a snapshot would only take the space that the intact log of a store needs. */
+  get #lacksSnapshotRoom(): boolean {
+    const { isStore, store } = this.#parts
+    return isStore && this.#file !== null && !this.hasGap && this.#roomBytes < store.stats().bytes
+  }
+
+  get hasGap(): boolean {
+    return this.#gapAfter !== null
+  }
+
+  get admission(): StoreLog['admission'] {
+    if (!this.#parts.isStore) return 'accept'
+    if (this.#isFailing) return 'refuse'
+    return this.#file === null || this.#backlog.exceedsWindow(this.#waitingBytes) ? 'wait' : 'accept'
+  }
+
+  get volume(): VolumeStats {
+    const { capacityBytes, freeBytes } = this.#folder
+    return { usedBytes: Math.max(0, capacityBytes - freeBytes), capacityBytes, isFailing: this.#isFailing }
+  }
+
+  noteWritten(bytes: number): void {
+    this.#folder.noteWritten(bytes)
+  }
+
   stats(): DiskLogStats {
     return {
       behindMs: this.#unsyncedSinceMs === null ? 0 : this.#parts.clock.now() - this.#unsyncedSinceMs,
@@ -232,19 +307,17 @@ export class DiskLog implements StoreLog {
       snapshotsTotal: this.#snapshotsTotal,
       failuresTotal: this.#failuresTotal,
       freeBytes: this.#folder.freeBytes,
+      capacityBytes: this.#folder.capacityBytes,
       snapshotMs: this.#snapshotMs,
       changesSinceSnapshot: this.changes - this.#snapshotChanges,
       isWritingSnapshot: this.#rewrite !== 'none',
-      hasFailed: !this.#collects || this.#gapAfter !== null,
+      hasFailed: this.#isFailing,
     }
   }
 
   applied(entry: Entry, delta: Delta | undefined): void {
-    const waitingBytes = this.#waitingBytes
     if (delta !== undefined && entry.valueEnd - entry.valueStart > MIN_DELTA_BYTES) this.#batch.delta(entry, delta)
     else this.#batch.entry(entry)
-    const isLarge = this.#waitingBytes - waitingBytes >= MIN_POOLED_BYTES
-    if (isLarge && this.#collects && !this.#hasRoomForPooled(waitingBytes)) this.#failed(new Error(TOO_SLOW))
     this.#changed()
   }
 
@@ -296,7 +369,7 @@ export class DiskLog implements StoreLog {
   }
 
   get isBehind(): boolean {
-    return this.#collects && this.#waitingBytes > BEHIND_BYTES
+    return this.#collects && !this.#isStuck && this.#waitingBytes > BEHIND_BYTES
   }
 
   loadHeld(slots: SlotSet, done: DiskDone): void {
@@ -310,7 +383,8 @@ export class DiskLog implements StoreLog {
       }
       const step = (): void => {
         if (this.#closing !== null) ended()
-        else if (this.#gapAfter !== null) end(new Error('changes are missing on disk'))
+        else if (this.hasGap || (this.#isStuck && this.#writtenChanges < changes))
+          end(new Error('changes are missing on disk'))
         else if (this.isBehind || this.#writtenChanges < changes) clock.after(WRITE_MS, step)
         else advance(steps, () => clock.soon(step), end)
       }
@@ -330,8 +404,8 @@ export class DiskLog implements StoreLog {
 
   whenSynced(timeoutMs: number, done: (isSynced: boolean) => void): void {
     const { clock } = this.#parts
-    if (this.#gapAfter !== null || this.#syncedChanges === this.changes) {
-      done(this.#gapAfter === null)
+    if (this.hasGap || this.#isStuck || this.#syncedChanges === this.changes) {
+      done(!this.hasGap && this.#syncedChanges === this.changes)
       return
     }
     const timer = clock.after(timeoutMs, () => this.#answer(waiter, false))
@@ -356,8 +430,11 @@ export class DiskLog implements StoreLog {
    */
   rewrite(): boolean {
     if (this.#rewrite !== 'none' || this.#closing !== null || this.#isClosed) return false
-    this.#rewrite = 'due'
-    this.#proceed()
+    if (this.#lacksSnapshotRoom) this.#rewriteFailed(new Error(NO_ROOM))
+    else {
+      this.#rewrite = 'due'
+      this.#proceed()
+    }
     return true
   }
 
@@ -385,16 +462,23 @@ export class DiskLog implements StoreLog {
   }
 
   /**
-   * Whether another large record may be added to the changes that wait for the disk, given the
-   * limit for their size. During a transaction or script, the answer is always yes, because one
-   * transaction alone may exceed that limit. In the sync mode `always`, the answer is also always
-   * yes, because a no would drop the waiting changes and fail their writes.
+   * Whether the changes that wait for the disk take too much memory. `addedBytes` is the size of
+   * the last change, or of the open unit so far. The stricter limit for large records applies
+   * neither to a unit nor in the sync mode `always`, where it would fail the waiting writes.
    */
-  #hasRoomForPooled(waitingBytes: number): boolean {
+  #overflows(addedBytes: number): boolean {
     const { store } = this.#parts
-    if (waitingBytes <= MAX_WAITING_BYTES_IF_POOLED || store.unit.isOpen || this.syncsWrites) return true
+    const bytes = this.#waitingBytes
+    const otherBytes = bytes - Math.max(this.#largestBytes, this.#largestSpareBytes)
+    if (otherBytes > MAX_WAITING_BYTES || bytes > MAX_BATCH_BYTES - BATCH_BYTES) return true
+    const isPooled = addedBytes >= MIN_POOLED_BYTES && !store.unit.isOpen && !this.syncsWrites
+    const excessBytes = Math.max(
+      bytes - MAX_WAITING_BYTES_WITH_UNIT,
+      isPooled ? otherBytes - MAX_WAITING_BYTES_IF_POOLED : 0,
+    )
+    if (excessBytes <= 0) return false
     const { maxBytes, allocatedBytes } = store.stats()
-    return waitingBytes <= MAX_WAITING_BYTES_IF_POOLED + maxBytes - allocatedBytes
+    return excessBytes > maxBytes - allocatedBytes
   }
 
   #changed(): void {
@@ -411,11 +495,21 @@ export class DiskLog implements StoreLog {
     }
     this.#unsyncedSinceMs ??= this.#parts.clock.now()
     const { unit } = this.#parts.store
-    const canWrite = !this.#isBusy && this.#file !== null
-    if (batch.bytes < BATCH_BYTES) this.#writeSoon()
-    else if (canWrite && !unit.isOpen) this.#proceed()
-    else if (this.#waitingBytes > MAX_WAITING_BYTES) this.#failed(new Error(canWrite ? TOO_LARGE : TOO_SLOW))
-    else if (canWrite) unit.atEnd(this.#proceed)
+    const addedBytes = batch.bytes - this.#unitStart
+    if (addedBytes > this.#largestBytes) this.#largestBytes = addedBytes
+    if (batch.bytes < BATCH_BYTES) {
+      // The start of a unit may be off by less than a batch, which saves small units a callback.
+      this.#unitStart = batch.bytes
+      this.#writeSoon()
+    } else if (this.#overflows(addedBytes))
+      this.#failed(new Error(addedBytes > MAX_WAITING_BYTES ? TOO_LARGE : TOO_SLOW))
+    else if (unit.isOpen) unit.atEnd(this.#unitEnded)
+    else this.#unitEnded()
+  }
+
+  readonly #unitEnded = (): void => {
+    this.#unitStart = this.#batch.bytes
+    if (this.#file !== null) this.#proceed()
   }
 
   #writeSoon(): void {
@@ -431,15 +525,19 @@ export class DiskLog implements StoreLog {
     if (this.#rewrite === 'due') this.#beginLog()
     else if (this.#next !== null && this.#next !== 'creating') this.#changeLog(this.#next)
     else if (this.#allSynced !== null) this.#writeAndSync(this.#allSynced)
-    else if (this.#file !== null && this.#batch.bytes > 0) this.#write(this.#file)
+    else if (this.#file !== null && this.#isWriteDue) this.#write(this.#file)
     else if (this.#closing !== null) this.#finishClosing(this.#closing)
+  }
+
+  get #isWriteDue(): boolean {
+    return this.#waitingBytes > 0 && (!this.#isStuck || this.#mayRepeatWrite || this.#closing !== null)
   }
 
   #stepEnded(): void {
     this.#isBusy = false
     const isUrgent = this.#waiters.size > 0 || this.#closing !== null || this.#rewrite === 'due' || this.#next !== null
     if (isUrgent || this.#allSynced !== null || this.#batch.bytes >= BATCH_BYTES) this.#proceed()
-    else if (this.#batch.bytes > 0) this.#writeSoon()
+    else if (this.#isWriteDue) this.#writeSoon()
   }
 
   #writeAndSync(done: DiskDone): void {
@@ -447,25 +545,28 @@ export class DiskLog implements StoreLog {
     // If the log has failed in the sync mode `always`, fail the snapshot too. The snapshot may
     // contain only part of a transaction, and the rest was lost with the log. In the other modes, a
     // marker file keeps recovery from loading such a snapshot, but this mode writes no marker.
-    const end = (): void => done(this.#file === null && this.syncsWrites ? new Error(NO_LOG) : null)
-    const sync = (): void => (this.#file === null ? end() : this.#sync(this.#file, end))
+    // A log that is stuck lacks that rest too.
+    const end = (): void => done(this.#isStuck || (this.#file === null && this.syncsWrites) ? new Error(NO_LOG) : null)
+    const sync = (): void => (this.#file === null || this.#isStuck ? end() : this.#sync(this.#file, end))
     this.#allSynced = null
-    if (file !== null && this.#batch.bytes > 0) this.#write(file, sync)
+    if (file !== null && !this.#isStuck && this.#batch.bytes > 0) this.#write(file, sync)
     else sync()
   }
 
   #write(file: DiskFile, ended?: () => void): void {
     this.#isBusy = true
-    this.beforeBatch()
-    const batch = this.#batch
-    const { changes } = this
-    this.#batch = this.#spare
-    this.#spare = batch
+    this.#mayRepeatWrite = false
+    if (this.#spare.bytes === 0) this.#endBatch()
+    const batch = this.#spare
     const bytes = BATCH_HEADER_BYTES + batch.bytes
+    this.#isWriting = true
     const written: DiskDone = (error) => {
-      batch.reset()
-      if (file === this.#file && error !== null) this.#failed(error)
-      if (file === this.#file) this.#written(bytes, changes)
+      this.#isWriting = false
+      if (file !== this.#file || error === null) this.#dropSpare()
+      if (file === this.#file) {
+        if (error === null) this.#written(bytes, this.#spareChanges)
+        else this.#writeFailed(error)
+      }
       ended?.()
       if (file === this.#file && this.syncsWrites) this.#sync(file, () => this.#stepEnded())
       else this.#stepEnded()
@@ -475,13 +576,46 @@ export class DiskLog implements StoreLog {
     file.write(batch.finish(), written, true)
   }
 
+  #endBatch(): void {
+    this.beforeBatch()
+    const batch = this.#batch
+    this.#batch = this.#spare
+    this.#spare = batch
+    this.#spareChanges = this.changes
+    this.#largestSpareBytes = this.#largestBytes
+    this.#largestBytes = 0
+    this.#unitStart = 0
+  }
+
+  #dropSpare(): void {
+    this.#spare.reset()
+    this.#largestSpareBytes = 0
+  }
+
   #written(bytes: number, changes: number): void {
+    const { isStore, sync } = this.#parts
     this.#logBytes += bytes
+    this.#backlog.writtenBytes += bytes
+    this.#folder.noteWritten(bytes)
     this.#writtenChanges = changes
     this.#hasUnsyncedBytes = true
-    if (this.#parts.sync === 'no') this.#unsyncedSinceMs = null
-    const isLarge = this.#logBytes > Math.max(MIN_REWRITE_BYTES, this.#snapshotBytes * LOG_SHARE)
+    if (this.#isStuck) this.#noteKept()
+    this.#isStuck = false
+    if (this.#kept !== null) this.#updateMarker()
+    if (sync === 'no') {
+      this.#unsyncedSinceMs = null
+      this.#backlog.settle(this.#backlog.writtenBytes)
+    }
+    this.#syncEarly()
+    const minBytes = isStore ? Math.min(MIN_REWRITE_BYTES, this.#roomBytes * FREE_SHARE) : MIN_REWRITE_BYTES
+    const isLarge = this.#logBytes > Math.max(minBytes, this.#snapshotBytes * LOG_SHARE)
     if (isLarge && !this.#needsRetry) this.rewrite()
+  }
+
+  #syncEarly(): void {
+    const { isStore, sync } = this.#parts
+    const isDue = isStore && sync === 'everysec' && this.#syncs === 0 && this.#backlog.needsSync
+    if (isDue && this.#file !== null) this.#sync(this.#file)
   }
 
   /** Syncs what was written to the current log. */
@@ -489,10 +623,12 @@ export class DiskLog implements StoreLog {
     const startedMs = this.#parts.clock.now()
     const [changes, bytes] = [this.#writtenChanges, this.bytes]
     const isAll = bytes === this.#logBytes
+    const { writtenBytes } = this.#backlog
     this.#syncs++
     this.#hasUnsyncedBytes = false
     file.sync((error) => {
       this.#syncs--
+      this.#backlog.settle(writtenBytes)
       // Treat a sync error as a failure of the log even if the file is no longer the current log
       // file, because recovery needs the older file too.
       if (error !== null) this.#failed(error)
@@ -501,6 +637,7 @@ export class DiskLog implements StoreLog {
         this.#synced(changes)
       }
       done()
+      this.#syncEarly()
       if (this.#closing !== null) this.#proceed()
     })
   }
@@ -520,10 +657,11 @@ export class DiskLog implements StoreLog {
   }
 
   #beginLog(): void {
-    const { disk, owner, store } = this.#parts
-    const number = ++this.#triedNumber
+    const { disk, isStore, owner, store } = this.#parts
+    const number = this.#lastNumber + 1
     const created = (file: DiskFile | Error): void => {
       this.#next = null
+      if (!(file instanceof Error) || isExisting(file)) this.#lastNumber = number
       if (this.#isClosed) {
         if (!(file instanceof Error)) file.close()
       } else if (file instanceof Error) this.#rewriteFailed(file)
@@ -533,7 +671,7 @@ export class DiskLog implements StoreLog {
     const create = (): void => disk.create(`log-${number}`, fileHeader(owner), created)
     this.#rewrite = 'running'
     this.#next = 'creating'
-    if (this.#gapAfter === null || this.syncsWrites) create()
+    if (this.#gapAfter === null || this.syncsWrites || isStore) create()
     else this.#folder.makeRoom(store.stats().bytes, create)
     // Write the next batch only at the end of this turn of the event loop. A transaction or script
     // may be running right now, and its writes must not be split between two batches.
@@ -543,7 +681,7 @@ export class DiskLog implements StoreLog {
   #changeLog(next: DiskFile): void {
     const change = (): void => {
       if (this.#isClosed) next.close()
-      else this.#useLog(next, this.#triedNumber)
+      else this.#useLog(next, this.#lastNumber)
       this.#stepEnded()
     }
     this.#next = null
@@ -568,6 +706,12 @@ export class DiskLog implements StoreLog {
     this.#logBytes = 0
     this.#collects = true
     this.#needsRetry = false
+    this.#mayRepeatWrite = true
+    if (this.#waitingBytes === 0) this.#isStuck = false
+    if (this.#lacksSnapshotRoom) {
+      this.#rewriteFailed(new Error(NO_ROOM))
+      return
+    }
     const { changes } = this
     const snapshot: Snapshot = new Snapshot(this.#parts, this, `snapshot-${number}`, (error) => {
       this.#snapshot = null
@@ -590,6 +734,7 @@ export class DiskLog implements StoreLog {
     this.#snapshotChanges = changes
     this.#snapshotsTotal++
     if (this.#gapAfter !== null && this.#gapAfter < number) this.#gapAfter = null
+    this.#writtenChanges = Math.max(this.#writtenChanges, changes)
     this.#syncedChanges = Math.max(this.#syncedChanges, changes)
     logger.info({ bytes, number }, 'snapshot written')
     this.#folder.removeBelow(number)
@@ -601,8 +746,27 @@ export class DiskLog implements StoreLog {
    */
   #rewriteFailed(error: Error): void {
     this.#rewrite = 'none'
-    if (this.#file === null) this.#failed(error)
+    if (this.#file === null) this.#writeFailed(error)
     else this.#retryLater(error, 'no snapshot was written: trying again')
+  }
+
+  /** Handles a failure that leaves the files intact, so that a store can try again. */
+  #writeFailed(error: Error): void {
+    if (!this.#parts.isStore || !this.#collects || this.hasGap || this.#closing !== null) {
+      this.#failed(error)
+      return
+    }
+    if (!this.#isStuck || !this.#needsRetry)
+      this.#retryLater(error, 'changes are not written to disk: keeping them, and trying again')
+    this.#isStuck = true
+    this.#updateMarker()
+    this.#failWaiters()
+    if (this.#file !== null && this.#hasUnsyncedBytes) this.#sync(this.#file)
+  }
+
+  #noteKept(): void {
+    if (this.changes > this.#writtenChanges)
+      this.#kept = { after: this.#kept?.after ?? this.#number, changes: this.changes }
   }
 
   /**
@@ -615,6 +779,12 @@ export class DiskLog implements StoreLog {
     this.#file?.close()
     this.#file = null
     this.#collects = false
+    this.#isStuck = false
+    this.#kept = null
+    this.#backlog.settle(this.#backlog.writtenBytes)
+    if (!this.#isWriting) this.#dropSpare()
+    this.#largestBytes = 0
+    this.#unitStart = 0
     this.#batch.reset()
     if (this.changes > this.#syncedChanges) this.#noteGap()
   }
@@ -629,7 +799,11 @@ export class DiskLog implements StoreLog {
     if (this.#gapAfter === this.#number) return
     this.#gapAfter = this.#number
     this.#unsyncedSinceMs ??= this.#parts.clock.now()
-    this.#markGap()
+    this.#updateMarker()
+    this.#failWaiters()
+  }
+
+  #failWaiters(): void {
     // Fail the responses that wait for the disk at the end of this turn of the event loop, and not
     // now, because the store may be in the middle of a change.
     this.#parts.clock.soon(() => {
@@ -637,15 +811,36 @@ export class DiskLog implements StoreLog {
     })
   }
 
-  #markGap(): void {
-    if (this.#gapAfter !== null && !this.syncsWrites) this.#folder.markGap(this.#gapAfter)
+  /** Makes sure that a marker exists exactly while the files lack dropped or kept changes. */
+  #updateMarker(): void {
+    if (this.syncsWrites) return
+    if (this.#isStuck) this.#noteKept()
+    else if (this.#kept !== null && this.#writtenChanges >= this.#kept.changes) this.#kept = null
+    const after = this.#gapAfter ?? this.#kept?.after
+    if (after === undefined) this.#folder.unmarkGap()
+    else this.#folder.markGap(after, !this.#parts.isStore)
+  }
+
+  #logAdmission(): void {
+    const { logger } = this.#parts
+    if (this.#wasRefusing === (this.admission === 'refuse')) return
+    this.#wasRefusing = !this.#wasRefusing
+    if (this.#wasRefusing)
+      logger.error({ ...this.volume }, 'the volume is full or failing: as a primary, this member refuses writes')
+    else logger.info({}, 'the volume takes writes again')
   }
 
   #tick(): void {
     const { clock, sync } = this.#parts
     if (this.#closing !== null || this.#isClosed) return
-    this.#markGap()
+    this.#updateMarker()
     this.#folder.measure()
+    this.#backlog.tick(this.#waitingBytes)
+    this.#logAdmission()
+    this.#mayRepeatWrite = true
+    if (this.#isStuck) this.#proceed()
+    // A snapshot makes room if the files have many replaced or expired entries.
+    this.#needsRetry ||= this.#isFull
     if (this.#needsRetry && clock.now() - this.#retriedMs >= RETRY_MS && this.rewrite()) this.#retriedMs = clock.now()
     const isDue = sync === 'everysec' && this.#unsyncedSinceMs !== null && this.#syncs === 0
     if (isDue && this.#file !== null) this.#sync(this.#file)
@@ -658,6 +853,7 @@ export class DiskLog implements StoreLog {
    * snapshot. Otherwise completes the closing.
    */
   #finishClosing(closing: { mayRetry: boolean }): void {
+    if (this.#isStuck && this.#next === null) this.#failed(new Error('no log could be created'))
     // A snapshot would wait forever at a held slot.
     const wantsSnapshot = this.#gapAfter !== null && this.held.size === 0
     if (this.#syncs > 0 || this.#next !== null || (wantsSnapshot && this.#snapshot !== null)) return
@@ -666,7 +862,7 @@ export class DiskLog implements StoreLog {
       closing.mayRetry = false
       this.#beginLog()
     } else {
-      this.#markGap()
+      this.#updateMarker()
       this.#end(this.#gapAfter === null)
     }
   }

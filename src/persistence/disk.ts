@@ -14,11 +14,20 @@ export type DiskResult<T> = (result: T | Error) => void
 /** The sizes of files in bytes, by file name. */
 export type FileSizes = ReadonlyMap<string, number>
 
+/** The space of a volume that this process can use. Some file systems report 0 for both. */
+export interface Space {
+  readonly freeBytes: number
+  readonly capacityBytes: number
+}
+
 export interface DiskFile {
   /**
    * Appends the buffers in `parts` to the file. They must not change until `done` is called. A file
    * may have only one write in progress at a time. An urgent write bypasses the queue of other disk
    * calls. Only one urgent write may be in progress on the whole disk.
+   *
+   * A write that fails may leave its first bytes in the file. Only the same write may follow, and
+   * it overwrites them.
    */
   write(parts: readonly Buffer[], done: DiskDone, isUrgent?: boolean): void
   /** Makes sure that all written bytes survive a power cut. */
@@ -43,7 +52,7 @@ export interface Disk {
   rename(from: string, to: string, done: DiskDone): void
   /** Deletes a file. A missing file is no error. */
   remove(name: string, done: DiskDone): void
-  freeBytes(done: DiskResult<number>): void
+  space(done: DiskResult<Space>): void
 }
 
 const MAX_THREADS = 2
@@ -110,14 +119,14 @@ export class FolderDisk implements Disk {
     this.#run(done, async () => {
       const handle = await open(path, 'wx', 0o600)
       try {
-        await append(handle, [header])
+        await writeAt(handle, [header], 0)
         await this.#syncNames()
       } catch (error) {
         await handle.close()
         await rm(path)
         throw error
       }
-      return this.#fileOf(handle)
+      return this.#fileOf(handle, header.length)
     })
   }
 
@@ -137,8 +146,11 @@ export class FolderDisk implements Disk {
     this.#act(done, () => rm(join(this.path, name), { force: true }))
   }
 
-  freeBytes(done: DiskResult<number>): void {
-    this.#run(done, () => statfs(this.path).then(({ bavail, bsize }) => bavail * bsize))
+  space(done: DiskResult<Space>): void {
+    this.#run(done, async () => {
+      const { bavail, bfree, blocks, bsize } = await statfs(this.path)
+      return { freeBytes: bavail * bsize, capacityBytes: (blocks - bfree + bavail) * bsize }
+    })
   }
 
   /**
@@ -146,11 +158,15 @@ export class FolderDisk implements Disk {
    * queued behind the earlier calls, and Node waits for calls in progress before it closes a
    * handle.
    */
-  #fileOf(handle: FileHandle): DiskFile {
+  #fileOf(handle: FileHandle, headerBytes: number): DiskFile {
+    let end = headerBytes
+    const append = async (parts: readonly Buffer[]): Promise<void> => {
+      end = await writeAt(handle, parts, end)
+    }
     return {
       write: (parts, done, isUrgent = false) => {
-        if (isUrgent) append(handle, parts).then(() => done(null), done)
-        else this.#act(done, () => append(handle, parts))
+        if (isUrgent) append(parts).then(() => done(null), done)
+        else this.#act(done, () => append(parts))
       },
       sync: (done) => this.#act(done, () => handle.datasync()),
       close: () => void this.use(() => handle.close()).catch(() => {}),
@@ -171,6 +187,11 @@ export class FolderDisk implements Disk {
   }
 }
 
+/** Whether `Disk.create` has failed because the file exists. */
+export function isExisting(error: NodeJS.ErrnoException): boolean {
+  return error.code === 'EEXIST'
+}
+
 /** A `catch` handler that returns `null` for a missing file, and rethrows other errors. */
 export function unlessMissing(error: NodeJS.ErrnoException): null {
   if (error.code === 'ENOENT') return null
@@ -179,10 +200,17 @@ export function unlessMissing(error: NodeJS.ErrnoException): null {
 
 /**
  * Writes all parts to the file, repeating the write until nothing is left. On a full volume, for
- * example, a write first succeeds in part, and only the next write throws the error.
+ * example, a write first succeeds in part, and only the next write throws the error. Returns the
+ * position after the last part.
  */
-async function append(handle: FileHandle, parts: readonly Buffer[]): Promise<void> {
-  for (let rest = parts; rest.length > 0; ) rest = withoutFirst(rest, (await handle.writev(rest)).bytesWritten)
+async function writeAt(handle: FileHandle, parts: readonly Buffer[], start: number): Promise<number> {
+  let position = start
+  for (let rest = parts; rest.length > 0; ) {
+    const { bytesWritten } = await handle.writev(rest, position)
+    position += bytesWritten
+    rest = withoutFirst(rest, bytesWritten)
+  }
+  return position
 }
 
 function withoutFirst(parts: readonly Buffer[], bytes: number): Buffer[] {

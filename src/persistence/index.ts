@@ -32,8 +32,11 @@ export interface PersistenceParts {
 
 export interface PersistenceOptions {
   readonly sync: SyncMode
-  /** Whether a start loads the entries that lost changes may have replaced. See `recovery.ts`. */
-  readonly loadsOutdated: boolean
+  /**
+   * A store loads the entries that lost changes may have replaced (`recovery.ts`), and slows or
+   * refuses writes rather than lose changes (`disk-log.ts`).
+   */
+  readonly isStore: boolean
 }
 
 export class Persistence {
@@ -53,7 +56,7 @@ export class Persistence {
   static async open(
     path: string,
     owner: Owner,
-    { loadsOutdated, sync }: PersistenceOptions,
+    { isStore, sync }: PersistenceOptions,
     { background, checkCopies, clock, logger, store }: PersistenceParts,
   ): Promise<Persistence> {
     await mkdir(path, { recursive: true })
@@ -66,13 +69,13 @@ export class Persistence {
     const startedMs = clock.now()
     try {
       await disk.checkWritable()
-      const recovered = await new Recovery(store, clock, loadsOutdated).run(disk, owner)
+      const recovered = await new Recovery(store, clock, isStore).run(disk, owner)
       if (isLost) throw new Error(`another process has taken the data directory ${path}`)
       for (const record of recovered.copies) refuseMalformed('a record of copies', () => checkCopies(record))
-      reportLosses(recovered, loadsOutdated, logger)
+      reportLosses(recovered, isStore, logger)
       const { records } = recovered
       logger.info({ records, ms: Math.round(clock.now() - startedMs), dataDir: path }, 'data loaded from disk')
-      const log = new DiskLog({ background, clock, disk, logger, owner, store, sync, recovered })
+      const log = new DiskLog({ background, clock, disk, isStore, logger, owner, store, sync, recovered })
       lock.onLost = () => log.abandon()
       store.log = log
       return new Persistence(log, lock)
@@ -102,7 +105,9 @@ export class Persistence {
   }
 }
 
-function reportLosses({ damaged, hadGap, kept, evicted }: Recovered, loadsOutdated: boolean, logger: Logger): void {
+function reportLosses(recovered: Recovered, loadsOutdated: boolean, logger: Logger): void {
+  const { damaged, hadGap, kept, missing, evicted } = recovered
+  if (missing !== null) logger.error({ file: missing }, 'a file is missing: the data directory is no complete copy')
   for (const [file, bytes] of damaged) logger.warn({ file, bytes }, 'skipped data that was cut off or damaged')
   const fate = loadsOutdated ? 'are used only if no complete copy remains' : 'were left out'
   if (hadGap) logger.error({}, `changes are missing on disk: the entries before them may be outdated, and ${fate}`)

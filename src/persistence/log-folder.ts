@@ -6,20 +6,24 @@
  */
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Logger } from '../lib/logger.ts'
-import type { Disk, FileSizes } from './disk.ts'
+import { type Disk, type FileSizes, isExisting } from './disk.ts'
 import { anyNumberOf, fileNumberOf, KEPT, numberOf } from './file-names.ts'
 
 type Task = (done: () => void) => void
 
 export class LogFolder {
-  /** The free space of the volume at the last measurement. */
+  /** The free space of the volume at the last measurement, less what was written since. */
   freeBytes = 0
+  /** The size of the volume. 0: unknown, and so is the free space. */
+  capacityBytes = 0
   readonly #disk: Disk
   readonly #logger: Logger
   readonly #kept: ReadonlySet<string>
   /** The queue of tasks, with at most one of each kind. The first task is in progress. */
   readonly #tasks = new Map<string, Task>()
   #markedGap = -1
+  /** The last marker that this process has created, unless it has removed the marker again. */
+  #ownGap = -1
   #isAbandoned = false
   #isClosed = false
 
@@ -37,16 +41,41 @@ export class LogFolder {
     this.#add('measure', (done) => this.#measure(done))
   }
 
+  noteWritten(bytes: number): void {
+    this.freeBytes = Math.max(0, this.freeBytes - bytes)
+  }
+
   /**
    * Creates the file `gap-<number>`, which tells recovery that changes are missing after the log
-   * with this number. The file is empty, so it can be created even on a full volume.
+   * with this number. The file is empty, so most full volumes still take it. If it cannot be
+   * created and `mayDelete` is set, the outdated files are deleted instead.
    */
-  markGap(number: number): void {
+  markGap(number: number, mayDelete: boolean): void {
     if (this.#markedGap === number) return
+    const isOutdated = (name: string): boolean =>
+      numberOf(name, 'gap') < 0 && fileNumberOf(name) >= 0 && fileNumberOf(name) <= number
+    const remove = (name: string, done: () => void): void => this.#disk.remove(name, done)
     this.#add(`gap ${number}`, (done) =>
       this.#disk.create(`gap-${number}`, NO_BYTES, (file) => {
-        if (!(file instanceof Error)) file.close()
-        if (!(file instanceof Error) || ('code' in file && file.code === 'EEXIST')) this.#markedGap = number
+        if (!(file instanceof Error)) {
+          file.close()
+          this.#ownGap = number
+        }
+        if (!(file instanceof Error) || isExisting(file)) this.#markedGap = number
+        if (this.#markedGap === number || !mayDelete) done()
+        else this.#list((sizes) => this.#each([...sizes.keys()].filter(isOutdated), remove, done))
+      }),
+    )
+  }
+
+  /** Removes the last marker of this process, because the files have its changes after all. */
+  unmarkGap(): void {
+    if (this.#ownGap < 0) return
+    const number = this.#ownGap
+    this.#markedGap = -1
+    this.#add('unmark', (done) =>
+      this.#disk.remove(`gap-${number}`, (error) => {
+        if (error === null && this.#ownGap === number) this.#ownGap = -1
         done()
       }),
     )
@@ -54,12 +83,14 @@ export class LogFolder {
 
   /** Removes the files that the completed snapshot with this number replaces. */
   removeBelow(number: number): void {
+    if (this.#ownGap < number) this.#ownGap = -1
     const isReplaced = (name: string): boolean => fileNumberOf(name) >= 0 && fileNumberOf(name) < number
     const remove = (name: string, done: () => void): void =>
       this.#kept.has(name) ? this.#disk.rename(name, name + KEPT, done) : this.#disk.remove(name, done)
     this.#add(`remove ${number}`, (done) =>
       this.#list((sizes) => this.#each([...sizes.keys()].filter(isReplaced), remove, done)),
     )
+    this.measure()
   }
 
   /**
@@ -118,9 +149,12 @@ export class LogFolder {
   }
 
   #measure(done: (isMeasured: boolean) => void): void {
-    this.#disk.freeBytes((bytes) => {
-      if (!(bytes instanceof Error)) this.freeBytes = bytes
-      done(!(bytes instanceof Error))
+    this.#disk.space((space) => {
+      if (!(space instanceof Error)) {
+        this.freeBytes = space.freeBytes
+        this.capacityBytes = space.capacityBytes
+      }
+      done(!(space instanceof Error))
     })
   }
 

@@ -23,7 +23,7 @@
  */
 
 import { crc32 } from 'node:zlib'
-import { buffers } from '../lib/buffer-pool.ts'
+import { buffers, MAX_IDLE_BYTES } from '../lib/buffer-pool.ts'
 import { type ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
 import type { Delta } from '../model/delta.ts'
 import { encodeDelta } from '../model/delta-codec.ts'
@@ -60,6 +60,8 @@ export const BATCH_HEADER_BYTES = 16
 const HEADER_CRC_AT = 12
 /** A batch that reaches this size is written without waiting for more records. */
 export const BATCH_BYTES = 256 * 1024
+/** The log writes no longer batch, and recovery takes a longer one for damage. */
+export const MAX_BATCH_BYTES = 1024 * 1024 * 1024
 
 /** The member that wrote a file. */
 export interface Owner {
@@ -221,8 +223,11 @@ export class BatchWriter {
 
   #endPart(): void {
     const records = this.#writer.view()
-    const buffer = buffers.take(records.length)
-    this.#parts.push({ buffer, length: records.copy(buffer) })
+    // A copy of a very large value would double its memory for a moment.
+    const isCopied = records.length <= MAX_IDLE_BYTES
+    const buffer = isCopied ? buffers.take(records.length) : this.#writer.detach()
+    if (isCopied) records.copy(buffer)
+    this.#parts.push({ buffer, length: records.length })
     this.#partsBytes += records.length
     this.#partsCrc = crc32(records, this.#partsCrc)
     this.#writer.recycle()

@@ -10,7 +10,7 @@
  * a failed disk has left a gap. The missing changes may have replaced or deleted any earlier entry,
  * so a cache loads only what follows them. With `partition=refuse`, an older value is better than
  * none, and everything is loaded. In both cases the copies count as incomplete, so that a complete
- * copy on another member is preferred.
+ * copy on another member is preferred. A missing log is such a gap too.
  *
  * The store gets some spare memory while it loads, and evicts by its policy beyond that. If it runs
  * out of memory, the cause may be entries that a later record would remove. So the files are read
@@ -48,6 +48,7 @@ import {
   fileHeader,
   hasMagic,
   isIntact,
+  MAX_BATCH_BYTES,
   nextBatch,
   notUnderstood,
   type Owner,
@@ -67,11 +68,6 @@ import {
   readFileHeader,
 } from './records.ts'
 
-/**
- * A batch header that states a length above this limit counts as damaged, because the log never
- * writes such a long batch.
- */
-const MAX_BATCH_BYTES = 128 * 1024 * 1024
 /** An upper bound for the size of a file header. */
 const MAX_HEADER_BYTES = 1024
 const READ_BYTES = 1024 * 1024
@@ -112,6 +108,8 @@ export interface Recovered {
   readonly evicted: number
   /** Whether the files had a gap, where changes were missing. */
   readonly hadGap: boolean
+  /** A file that the other files imply, but that does not exist. */
+  readonly missing: string | null
   /**
    * The files that were not loaded completely. When the next snapshot replaces them, they must be
    * kept instead of deleted.
@@ -228,7 +226,7 @@ export class Recovery {
   *steps(disk: Disk, owner: Owner): Steps<Recovered> {
     const sizes = yield* resultOf<FileSizes>((done) => disk.list(done))
     yield* this.#checkNames(disk, sizes)
-    const { names, files, outdated } = selectFiles(sizes)
+    const { names, files, outdated, missing } = selectFiles(sizes)
     // Check all headers first, so that nothing is loaded from a folder that has files of another
     // member.
     for (const file of files) {
@@ -245,11 +243,12 @@ export class Recovery {
       records: this.#records,
       evicted: this.#store.stats().evictedTotal,
       hadGap: this.#hadGap || outdated.length > 0,
-      kept: new Set(this.#isDamaged ? files : omitted),
+      missing,
+      kept: new Set(this.#isDamaged || missing !== null ? files : omitted),
       lastNumber: Math.max(0, ...names.map(anyNumberOf)),
       damaged: this.#damaged,
       copies: this.#copies,
-      isIntact: !this.#isDamaged && outdated.length === 0,
+      isIntact: !this.#isDamaged && outdated.length === 0 && missing === null,
       featureLevel: this.#featureLevel,
       hasHolds: this.#held.size > 0,
     }
@@ -550,9 +549,9 @@ export class Recovery {
 
 /**
  * Returns all `names` in order, the `files` that no snapshot has replaced, and those of them that a
- * gap has made `outdated`.
+ * gap or a `missing` log has made `outdated`.
  */
-function selectFiles(sizes: FileSizes): Record<'names' | 'files' | 'outdated', string[]> {
+function selectFiles(sizes: FileSizes): Record<'names' | 'files' | 'outdated', string[]> & Pick<Recovered, 'missing'> {
   const names = [...sizes.keys()].sort((a, b) => fileNumberOf(a) - fileNumberOf(b))
   const snapshot = Math.max(0, ...names.map((name) => numberOf(name, 'snapshot')))
   const gap = Math.max(-1, ...names.map((name) => numberOf(name, 'gap')))
@@ -560,8 +559,23 @@ function selectFiles(sizes: FileSizes): Record<'names' | 'files' | 'outdated', s
     ...names.filter((name) => numberOf(name, 'snapshot') === snapshot),
     ...names.filter((name) => numberOf(name, 'log') >= snapshot),
   ]
-  const outdated = files.filter((name) => fileNumberOf(name) <= gap)
-  return { names, files, outdated }
+  const missing = lastMissing(files)
+  const lastOutdated = Math.max(gap, numberOf(missing ?? '', 'log'))
+  const outdated = files.filter((name) => fileNumberOf(name) <= lastOutdated)
+  return { names, files, outdated, missing }
+}
+
+/**
+ * Returns the last file that is missing among `files`, which are in the order of loading. Logs are
+ * numbered from 1 without holes, a snapshot begins after its log, and only a later snapshot
+ * replaces them. Nothing implies the newest log while its snapshot is incomplete.
+ */
+function lastMissing(files: readonly string[]): string | null {
+  const [first] = files
+  if (first === undefined) return null
+  for (let number = fileNumberOf(files.at(-1) as string); number >= fileNumberOf(first); number--)
+    if (!files.includes(`log-${number}`)) return `log-${number}`
+  return numberOf(first, 'log') > 1 ? `snapshot-${fileNumberOf(first)}` : null
 }
 
 /**

@@ -14,6 +14,7 @@ import type { Entry } from '../model/entry.ts'
 import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN } from '../model/slot.ts'
 import type { SlotSet } from '../model/slot-set.ts'
 import type { Store } from '../store/index.ts'
+import { WINDOW_BYTES } from './backlog.ts'
 import type { Disk, DiskDone, DiskFile } from './disk.ts'
 import { PART } from './file-names.ts'
 import { BATCH_BYTES, BATCH_HEADER_BYTES, BatchWriter, fileHeader, type Owner } from './records.ts'
@@ -48,6 +49,8 @@ export interface SnapshotParts {
   readonly disk: Disk
   readonly owner: Owner
   readonly store: LoggedStore
+  /** Whether writers wait for the disk (`partition=refuse`). */
+  readonly isStore: boolean
 }
 
 /** The log that began with the snapshot. */
@@ -62,6 +65,8 @@ interface Log {
   readonly bytes: number
   /** Writes and syncs all changes that the log has so far. */
   syncAll(done: DiskDone): void
+  /** Accounts for the space that the snapshot takes on the volume. */
+  noteWritten(bytes: number): void
 }
 
 export class Snapshot {
@@ -82,6 +87,7 @@ export class Snapshot {
    * how much the snapshot adds next.
    */
   #logBytes = 0
+  #syncedBytes = 0
   #isWriting = false
   #isPaused = false
   #hasEnded = false
@@ -158,6 +164,7 @@ export class Snapshot {
     this.#spare = batch
     this.#isWriting = true
     this.bytes += BATCH_HEADER_BYTES + batch.bytes
+    this.#log.noteWritten(BATCH_HEADER_BYTES + batch.bytes)
     const written = (): void => {
       this.#isWriting = false
       batch.reset()
@@ -167,7 +174,13 @@ export class Snapshot {
         this.#step()
       }
     }
-    this.#file?.write(batch.finish(), this.#then(written))
+    const sync = (): void => {
+      this.#syncedBytes = this.bytes
+      this.#file?.sync(this.#then(written))
+    }
+    // One sync of the whole snapshot would hold up the syncs of the log, for which writers wait.
+    const isSyncDue = this.#parts.isStore && this.bytes - this.#syncedBytes >= WINDOW_BYTES
+    this.#file?.write(batch.finish(), this.#then(isSyncDue ? sync : written))
   }
 
   #finish(): void {

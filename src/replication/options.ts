@@ -56,6 +56,11 @@ export const QUIET_REVIEW_MS = 5000
  */
 export const OFFER_SCAN_MS = 250
 /**
+ * For how long a member gets no further offer after it has reported a failing volume. Higher: if
+ * all volumes were full, writes are refused for longer after that of a replica has been enlarged.
+ */
+export const FAILING_DISK_MS = 3000
+/**
  * The delay between the start of a planned stop and the first slot transfer. The other members use
  * this time to choose new replicas in place of the stopping member. Lower: they are still busy with
  * that when the first transfer arrives, so requests for the transferred slots wait longer.

@@ -111,7 +111,9 @@ export class Scheduler {
     if (isBeat) replicas.compareInSync(nowMs)
     for (const sender of replicas.all()) if (isBeat || (sender.isObserver && isDue(BEAT_MS))) sender.sendHeartbeat()
     transfer.checkPending(nowMs)
-    const isOfferDue = (lifecycle.isStopping && !transfer.isPending) || (reviewsSlots && isDue(OFFER_SCAN_MS))
+    const isOfferDue =
+      (lifecycle.isStopping && !transfer.isPending) ||
+      ((reviewsSlots || transfer.isDiskFailing) && isDue(OFFER_SCAN_MS))
     if (isOfferDue && nowMs >= lifecycle.offersFromMs) transfer.offer(nowMs)
     const isObserved = changes.observes || changes.isObserved
     if (nowMs - this.#changedMs < FAST_TICKS_MS || isObserved || partition === 'refuse') return TICK_MS

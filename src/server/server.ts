@@ -179,7 +179,7 @@ export class Server {
     describeProcess(metrics, parts.lostLogLines)
     registerNodeMetrics(metrics, clock, () => node.stats())
     registerSizeMetrics(metrics, size)
-    registerPersistenceMetrics(metrics, persistence)
+    registerPersistenceMetrics(metrics, persistence, () => node.stats().cache.diskRefusalsTotal)
     const draining = { reason: 'draining: this member is stopping', ok: false }
     const ready = (): ProbeResult => (server.#draining ? draining : node.ready())
     const requests = new RequestLog(clock, logger, options.slowRequestMs)
@@ -411,7 +411,7 @@ async function openPersistence(
   const runsAlone = discovery === 'none'
   const owner: Required<Owner> = { clusterId, name, unshardedDatabases: databaseBits(unshardedDatabases), runsAlone }
   const parts = { background: node.background, checkCopies, clock, logger, store: node.store }
-  const options = { sync: persistSync, loadsOutdated: partition === 'refuse' }
+  const options = { sync: persistSync, isStore: partition === 'refuse' }
   const persistence = await Persistence.open(path, owner, options, parts).catch((error: Error) => {
     throw 'syscall' in error ? unusable(path, error) : error
   })

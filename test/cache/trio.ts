@@ -1,6 +1,7 @@
 /** Three members with a request router each. `b` is the primary of all slots. */
 
 import { Counters } from '../../src/cache/counters.ts'
+import { DiskGate } from '../../src/cache/execute/disk-gate.ts'
 import { DiskWait } from '../../src/cache/execute/disk-wait.ts'
 import { Executor } from '../../src/cache/execute/executor.ts'
 import { LargeWrites } from '../../src/cache/execute/large-writes.ts'
@@ -33,14 +34,16 @@ export class Member extends FakeMember {
   constructor(name: string, network: FakeNetwork, options: Partial<StoreOptions> = {}) {
     super(name, network, options)
     this.hybrid.settled = true
+    const gate = new DiskGate(this.context(), this.counters)
     this.#executor = new Executor(
       new OperationRunner(this.store, this, this.hybrid, () => name, 16 * MIB),
       this,
       new DiskWait(this.store),
+      gate,
     )
     const largeWrites = new LargeWrites(this.context())
     const reads = new ReplicaReads(this.context(), singleMemberInfo(name), this.counters)
-    this.router = new RequestRouter(this.context(TIMEOUT_MS), this.#executor, largeWrites, reads, this.counters)
+    this.router = new RequestRouter(this.context(TIMEOUT_MS), this.#executor, largeWrites, reads, this.counters, gate)
   }
 
   run(code: Op, key: string, value: string = '', change: Change = {}): Asked {

@@ -29,7 +29,7 @@ async function sampled(): Promise<ReadonlyMap<string, Sampled>> {
   registerNodeMetrics(described, new SystemClock(), nothing)
   registerSizeMetrics(described, { containerLimitBytes: null, targetBytes: 0 })
   registerMissMetrics(described, nothing, nothing)
-  registerPersistenceMetrics(described, null)
+  registerPersistenceMetrics(described, null, () => 0)
   registerProtocolMetrics(described, nothing, nothing, nothing)
   const found = new Map<string, Sampled>()
   for (const { name, kind, labels } of described.list()) {

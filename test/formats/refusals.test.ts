@@ -34,7 +34,7 @@ const CASES: readonly (readonly [what: string, name: string, bytes: Buffer, sent
   ['version 0.2.0 in a cluster', 'log-2', readFileSync(join(OLD, 'log-2')), /log-2 was written by Jackdaw 0.2.0/],
   ['foreign first bytes', 'log-1', Buffer.from('REDIS0011'), /log-1 does not begin like a file of Jackdaw/],
   ['an unknown type of record', 'log-1', fileWith(99), /log-1 is intact, but .* no record of type 99/],
-  ['an entry that ends early', 'snapshot-1', fileWith(1, 0, 0), /snapshot-1 is intact, but/],
+  ['an entry that ends early', 'log-1', fileWith(1, 0, 0), /log-1 is intact, but/],
   ['copies that cannot be decoded', 'log-1', fileWith(10, 1, 0, 0, 0, 2, 10, 0), /a record of copies is intact, but/],
   ['another kind of batches', 'log-1', Buffer.concat([HEADER, Buffer.alloc(99, 1)]), /no record of log-1 can be read/],
   ['an unknown ending', 'snapshot-1.zst', Buffer.from('compressed'), /no file named snapshot-1.zst/],
@@ -47,7 +47,7 @@ for (const [what, name, bytes, sentence] of CASES) {
     writeFileSync(join(folder.path, name), bytes)
     const clock = new FakeClock()
     const parts = { background: new Background(clock), checkCopies, clock, logger: SILENT, store: storeOf() }
-    const options = { sync: 'everysec', loadsOutdated: false } as const
+    const options = { sync: 'everysec', isStore: false } as const
     const refusal = await Persistence.open(folder.path, OWNER, options, parts).then(() => 'opened', String)
     assert.match(refusal, sentence)
     assert.match(refusal, 'backup and restore')

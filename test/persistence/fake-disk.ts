@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../src/lib/clock.ts'
 import { type Random, randomBelow } from '../../src/lib/random.ts'
-import type { Disk, DiskDone, DiskFile, DiskResult } from '../../src/persistence/disk.ts'
+import type { Disk, DiskDone, DiskFile, DiskResult, Space } from '../../src/persistence/disk.ts'
 
 interface Content {
   bytes: Buffer
@@ -20,6 +20,8 @@ export class FakeDisk implements Disk {
   capacityBytes = 2 ** 40
   /** A write takes longer by its size divided by this. */
   bytesPerMs = Number.POSITIVE_INFINITY
+  /** The same for a sync and the bytes that it saves, as with a page cache. */
+  syncedBytesPerMs = Number.POSITIVE_INFINITY
   syncsTotal = 0
   callsTotal = 0
   /** Decides the fate of a call by its number: an error, or an additional delay in ms. */
@@ -60,8 +62,9 @@ export class FakeDisk implements Disk {
     this.#call(`read ${name}`, 0, done, () => this.#find(name).bytes.copy(into, 0, position, position + this.readBytes))
   }
 
-  freeBytes(done: DiskResult<number>): void {
-    this.#call('measure', 0, done, () => Math.max(0, this.capacityBytes - this.usedBytes))
+  space(done: DiskResult<Space>): void {
+    const { capacityBytes } = this
+    this.#call('measure', 0, done, () => ({ capacityBytes, freeBytes: Math.max(0, capacityBytes - this.usedBytes) }))
   }
 
   create(name: string, header: Buffer, done: DiskResult<DiskFile>): void {
@@ -90,18 +93,23 @@ export class FakeDisk implements Disk {
   }
 
   #fileOf(name: string, content: Content): DiskFile {
+    let end = content.bytes.length
     return {
       write: (parts, done, isUrgent) => {
         if (isUrgent) this.urgentFiles.add(name)
         const bytes = parts.reduce((sum, { length }) => sum + length, 0)
         // The parts are read late, so that a buffer that is reused too early shows.
-        this.#call(`write ${name}`, DELAY_MS + bytes / this.bytesPerMs, done, () =>
-          this.#append(content, Buffer.concat(parts)),
-        )
+        this.#call(`write ${name}`, DELAY_MS + bytes / this.bytesPerMs, done, () => {
+          content.bytes = content.bytes.subarray(0, end)
+          content.syncedBytes = Math.min(content.syncedBytes, end)
+          this.#append(content, Buffer.concat(parts))
+          end += bytes
+          return null
+        })
       },
       sync: (done) => {
         const { length } = content.bytes
-        this.#call(`sync ${name}`, DELAY_MS, done, () => {
+        this.#call(`sync ${name}`, DELAY_MS + (length - content.syncedBytes) / this.syncedBytesPerMs, done, () => {
           this.syncsTotal++
           content.syncedBytes = Math.max(length, content.syncedBytes)
           return null

@@ -21,9 +21,9 @@ const FAULTS: Record<string, (first: number) => FakeDisk['fault']> = {
   'a broken disk': (first) => (number) => (number >= first ? EIO : 0),
 }
 
-function start(files?: FakeDisk['files'], sync?: SyncMode): Promise<Process> {
+function start(files?: FakeDisk['files'], sync?: SyncMode, isStore = false): Promise<Process> {
   const clock = new FakeClock()
-  return Process.start(clock, new FakeDisk(clock, files), sync, storeOf(2 ** 23))
+  return Process.start(clock, new FakeDisk(clock, files), sync, storeOf(2 ** 23), isStore)
 }
 
 function versions(process: Process): number[] {
@@ -61,6 +61,7 @@ async function usedFiles(): Promise<FakeDisk['files']> {
 async function eachFault(
   sync: SyncMode,
   check: (process: Process, confirmed: number[], fault: string, label: string) => Promise<void>,
+  isStore = false,
 ): Promise<void> {
   const files = await usedFiles()
   for (let seed = 1; seed <= rounds(1, 5); seed++) {
@@ -73,7 +74,7 @@ async function eachFault(
       for (let call = firstCall; call <= plain.disk.callsTotal; call++) {
         const disk = new FakeDisk(clock, files)
         disk.fault = faultAt(call)
-        const process = await Process.start(clock, disk, sync, storeOf(2 ** 23))
+        const process = await Process.start(clock, disk, sync, storeOf(2 ** 23), isStore)
         await check(process, work(process, seed, 100), fault, `${sync}, seed ${seed}: ${fault} at call ${call}`)
       }
     }
@@ -130,6 +131,111 @@ test('with always, writes are confirmed again when the disk works again', async 
     process.clock.advance(20_000)
     assert.equal(answers, [true], label)
   })
+})
+
+for (const sync of ['always', 'everysec', 'no'] as const) {
+  test(`with ${sync}, a store refuses writes during any fault, and has all changes after it`, async () => {
+    const check: Parameters<typeof eachFault>[1] = async (process, _confirmed, fault, label) => {
+      process.write('a', 'last', 200)
+      process.clock.advance(2000)
+      if (!fault.startsWith('one') && process.log.admission !== 'refuse')
+        assert.equal(versions(await start(process.disk.files, sync, true)), versions(process), label)
+      process.disk.fault = () => 0
+      process.clock.advance(30_000)
+      assert.is(process.log.admission, 'accept', label)
+      const after = await start(process.disk.files, sync, true)
+      assert.equal([versions(after), after.recovered.isIntact], [versions(process), true], label)
+    }
+    await eachFault(sync, check, true)
+  })
+
+  test(`with ${sync}, a store that stops during any fault keeps its keys, and reports a loss`, async () => {
+    const check: Parameters<typeof eachFault>[1] = async (process, confirmed, fault, label) => {
+      const isComplete = process.stop()
+      const after = await start(process.disk.files, sync, true)
+      for (const [i, version] of versions(after).entries()) assert.ok(version >= (confirmed[i] as number), label)
+      if (fault.startsWith('one')) assert.ok(isComplete, label)
+      if (isComplete) assert.equal(versions(after), versions(process), label)
+      else if (fault === 'a full volume' && sync !== 'always') assert.not(after.recovered.isIntact, label)
+    }
+    await eachFault(sync, check, true)
+  })
+}
+
+test('a store writes a half-written batch again without a snapshot, and marks its files meanwhile', async () => {
+  const process = await start(undefined, 'everysec', true)
+  const { clock, disk } = process
+  process.write('a', 'x'.repeat(500_000), 1)
+  clock.advance(2500)
+  disk.capacityBytes = disk.usedBytes + 100
+  process.write('b', 'x'.repeat(1000), 2)
+  clock.advance(30_000)
+  process.write('c', 'from the primary', 3)
+  assert.not((await start(disk.files)).recovered.isIntact)
+  disk.capacityBytes += 100_000
+  clock.advance(2000)
+  const after = await start(disk.files)
+  assert.equal([versions(after), after.recovered.isIntact], [versions(process), true])
+  assert.equal([process.log.admission, process.log.stats().snapshotsTotal], ['accept', 1])
+})
+
+test('a store does not delete its outdated files to make room for a snapshot', async () => {
+  const process = await start(undefined, 'everysec', true)
+  for (let ms = 1; ms <= 10; ms++) process.write('a', 'x'.repeat(100_000), ms)
+  process.disk.fault = (_, call) => (call.startsWith('sync') ? EIO : 0)
+  process.clock.advance(200)
+  process.disk.capacityBytes = process.disk.usedBytes
+  process.clock.advance(30_000)
+  assert.is((await start(process.disk.files, 'everysec', true)).versionOf('a'), 10)
+})
+
+test('a store replaces its log before overwritten values fill a small volume', async () => {
+  const process = await start(undefined, 'everysec', true)
+  process.disk.capacityBytes = 8_000_000
+  for (let ms = 1; ms <= 300; ms++) {
+    process.write(`k${ms % 10}`, 'x'.repeat(100_000), ms)
+    process.clock.advance(100)
+    assert.is(process.log.admission, 'accept')
+  }
+})
+
+test('one large unit makes no gap, and neither do the changes behind it', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock))
+  clock.advance(1000)
+  process.store.unit.run('admitted', () => {
+    for (let ms = 1; ms <= 140; ms++) process.write('a', 'x'.repeat(1_000_000), ms)
+  })
+  process.write('b', 'x'.repeat(1_000_000), 141)
+  assert.not(process.log.hasGap)
+  process.disk.fault = (_, call) => (call.includes('snapshot') ? EIO : 0)
+  clock.advance(1000)
+  assert.equal(versions(await start(process.disk.files)), versions(process))
+})
+
+test('a cache that cannot mark its outdated files deletes them', async () => {
+  const process = await start(await usedFiles())
+  process.clock.advance(1000)
+  process.disk.fault = (_, call) => (/^(write|create)/.test(call) ? EIO : 0)
+  work(process, 1, 100)
+  assertNothingOutdated(await start(process.disk.files), versions(process), 'an outdated value')
+})
+
+test('a directory that lacks a file is not intact, but a failed creation of a log leaves no hole', async () => {
+  const process = await start(await usedFiles())
+  for (const [i, failing] of [/snapshot/, /create/, /snapshot/].entries()) {
+    process.disk.fault = (_, call) => (failing.test(call) ? EIO : 0)
+    work(process, i + 1, 100 * (i + 1))
+  }
+  assert.ok(process.stop())
+  assert.ok((await start(process.disk.files)).recovered.isIntact)
+  for (const name of ['snapshot-2', 'log-2', 'log-3']) {
+    const files = new Map(process.disk.files)
+    assert.ok(files.delete(name))
+    const after = await start(files)
+    assert.equal([after.recovered.missing, after.recovered.isIntact], [name, false])
+    assertNothingOutdated(after, versions(process), name)
+  }
 })
 
 test('a start that cannot read a file fails, and changes nothing', async () => {
@@ -222,7 +328,7 @@ test('the batch that a slow disk is writing counts for that limit', async () => 
   }
 })
 
-test('large values wait in 32 MiB and the free memory of the store, and all else in 64 MiB', async () => {
+test('large values wait in 32 MiB and the free memory of the store, a unit in 128 MiB, and all else in 64 MiB', async () => {
   const mibAtFailure = async (storeMib: number, valueBytes: number, sync?: SyncMode, isUnit = false) => {
     const clock = new FakeClock()
     const process = await Process.start(clock, new FakeDisk(clock), sync, storeOf(storeMib * 2 ** 20))
@@ -241,7 +347,7 @@ test('large values wait in 32 MiB and the free memory of the store, and all else
   assert.is(await mibAtFailure(256, 1_000_000), 64)
   assert.is(await mibAtFailure(8, 20_000), 64)
   assert.is(await mibAtFailure(8, 1_000_000, 'always'), 64)
-  assert.is(await mibAtFailure(8, 1_000_000, 'everysec', true), 64)
+  assert.is(await mibAtFailure(8, 1_000_000, 'everysec', true), 128)
 })
 
 test('a log that has lost its folder changes no file any more', async () => {

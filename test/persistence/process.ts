@@ -24,7 +24,14 @@ export class Process {
   readonly log: DiskLog
   readonly recovered: Recovered
 
-  private constructor(clock: FakeClock, disk: FakeDisk, store: Store, recovered: Recovered, sync: SyncMode) {
+  private constructor(
+    clock: FakeClock,
+    disk: FakeDisk,
+    store: Store,
+    recovered: Recovered,
+    sync: SyncMode,
+    isStore: boolean,
+  ) {
     this.clock = clock
     this.disk = disk
     this.store = store
@@ -33,6 +40,7 @@ export class Process {
       background: new Background(clock),
       clock,
       disk,
+      isStore,
       logger: SILENT,
       owner: OWNER,
       store,
@@ -47,8 +55,9 @@ export class Process {
     disk: FakeDisk,
     sync: SyncMode = 'everysec',
     store: Store = storeOf(),
+    isStore: boolean = false,
   ): Promise<Process> {
-    return new Process(clock, disk, store, await new Recovery(store, clock).run(disk, OWNER), sync)
+    return new Process(clock, disk, store, await new Recovery(store, clock, isStore).run(disk, OWNER), sync, isStore)
   }
 
   /** `null` deletes the key. Returns false if the store is full. */

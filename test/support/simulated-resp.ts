@@ -6,6 +6,7 @@ import { setImmediate } from 'node:timers/promises'
 import { SeededRandom } from '../../src/lib/random.ts'
 import type { RespServer, RespServerOptions } from '../../src/protocols/resp/index.ts'
 import { type Cluster, type ClusterOptions, cluster, type Instance } from './cluster.ts'
+import type { Disks } from './disks.ts'
 import { RawClient } from './raw-resp.ts'
 import { respClient } from './resp-server.ts'
 
@@ -23,11 +24,13 @@ export class SimulatedResp {
   readonly #members = new Map<Instance, Member>()
   readonly #closed: Promise<void>[] = []
 
-  constructor(options: ClusterOptions, resp: Partial<RespServerOptions> = {}) {
+  constructor(options: ClusterOptions, resp: Partial<RespServerOptions> = {}, disks?: Disks) {
     this.run = cluster(options)
     let started = 0
     this.run.watcher = {
+      ...(disks && { closing: disks.closing.bind(disks) }),
       started: (instance) => {
+        disks?.started(instance)
         const random = new SeededRandom(++started)
         const server = respClient({
           cache: instance.node.cache,
@@ -40,6 +43,7 @@ export class SimulatedResp {
         this.#members.set(instance, { server, ports, clients: [] })
       },
       ended: (instance) => {
+        disks?.ended(instance)
         const { server, ports, clients } = this.#members.get(instance) as Member
         for (const client of clients) client.close()
         this.#closed.push(ports.then(() => server.close(0)))

@@ -93,7 +93,7 @@ export class BatchRunner {
     if (count === 0 || (batch.readsOnly && (valueStart[0] as number) >= 0)) return 0
     const firstSlot = slotOf(batch.buffer, batch.keyStart[0] as number, batch.keyEnd[0] as number)
     if (!ownership.isPrimary(firstSlot) && !this.#mayReadCopy(batch, 0, firstSlot)) return 0
-    const mayWrite = !batch.readsOnly && !ownership.refusesWrites && !this.#disk.isOn
+    let mayWrite = !batch.readsOnly && !ownership.refusesWrites && !this.#disk.isOn && this.#router.gate.isOpen
     const nowMs = this.#context.hybrid.physicalMs()
     const found = this.#found
     this.#written.writer = this.#context.name()
@@ -116,6 +116,8 @@ export class BatchRunner {
       } else if (valueStart[i] === IS_OPERATION) {
         bytes = this.#operate(batch, i, each)
         if (bytes < 0) break
+        // A short command can make a large change, as COPY does.
+        mayWrite &&= this.#router.gate.isOpen
         operations++
       } else if (this.#context.store.getAt(batch, i, nowMs, found)) {
         bytes = found.valueEnd - found.valueStart
@@ -199,6 +201,7 @@ export class BatchRunner {
     const slot = batch.slot[i] as number
     if (this.#check.refusalOf(operation) !== null || !this.#largeWrites.mayBegin(slot, operation.bytes)) return -1
     if (this.#disk.delays(operation) || (batch.readsOnly && operationRow(code)?.writes)) return -1
+    if (this.#router.gate.stops(operation)) return -1
     operation.maxResultBytes = SMALL_RESULT_BYTES
     const operations = this.#operations
     const { found, handle } = operations.state

@@ -28,6 +28,17 @@ export class DiskWait {
   }
 
   /**
+   * Returns `done`, or a callback that fails it if the log of a store has dropped changes since
+   * `changes` was read. A unit that has passed the disk gate can still be too large for the log,
+   * or pause while the disk fails.
+   */
+  unlessDropped(changes: number, done: Finished): Finished {
+    const { log } = this.#store
+    const isDropped = log?.hasGap === true && log.changes > changes && log.admission === 'refuse'
+    return isDropped ? (error) => done(error ?? notOnDisk()) : done
+  }
+
+  /**
    * Whether the response to this operation must wait for the disk. A request for a stampede lease
    * never waits, because it is part of a read, and losing the lease in a restart is acceptable.
    */
@@ -57,6 +68,6 @@ export class DiskWait {
   }
 }
 
-function notOnDisk(): CacheError {
+export function notOnDisk(): CacheError {
   return new CacheError('NOT_CONFIRMED', 'written in memory, but the disk has failed or is too slow')
 }

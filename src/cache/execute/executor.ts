@@ -12,6 +12,7 @@ import { AckMode, copyOutcome, type OnOutcome, Op, type Operation, type Outcome,
 import type { SlotOwnership } from '../ownership.ts'
 import { NoRoomError } from '../response-room.ts'
 import { LEASE_CONFIRM_MS } from '../stampede-leases.ts'
+import type { DiskGate } from './disk-gate.ts'
 import type { DiskWait } from './disk-wait.ts'
 import { writesRefused } from './operation-check.ts'
 import type { Effect, OperationRunner } from './operation-runner.ts'
@@ -22,8 +23,10 @@ export class Executor {
   readonly #operations: OperationRunner
   readonly #ownership: SlotOwnership
   readonly #disk: DiskWait
+  readonly #gate: DiskGate
 
-  constructor(operations: OperationRunner, ownership: SlotOwnership, disk: DiskWait) {
+  constructor(operations: OperationRunner, ownership: SlotOwnership, disk: DiskWait, gate: DiskGate) {
+    this.#gate = gate
     this.#disk = disk
     this.#operations = operations
     this.#ownership = ownership
@@ -36,8 +39,8 @@ export class Executor {
    */
   run(operation: Operation, slot: number, confirmMs: number, done: Done<Outcome>): number {
     const writes = operationRow(operation.code)?.writes === true
-    if (writes && this.#ownership.refusesWrites) {
-      done(writesRefused(), null)
+    if (writes && this.#refusesWrites) {
+      done(this.#refusal(), null)
       return 0
     }
     const needsDisk = this.#disk.delays(operation)
@@ -58,6 +61,14 @@ export class Executor {
       else done(error, null)
     })
     return keptBytes
+  }
+
+  get #refusesWrites(): boolean {
+    return this.#ownership.refusesWrites || this.#gate.refuses
+  }
+
+  #refusal(): CacheError {
+    return this.#ownership.refusesWrites ? writesRefused() : this.#gate.refusal()
   }
 
   /**
@@ -83,7 +94,7 @@ export class Executor {
    */
   runAll(list: readonly Operation[], slot: number, confirmMs: number, each: OnOutcome, done: Finished): void {
     const refusal = this.#operations.refusalOf(list)
-    if (this.#ownership.refusesWrites && list.some(({ code }) => operationRow(code)?.writes)) done(writesRefused())
+    if (this.#refusesWrites && list.some(({ code }) => operationRow(code)?.writes)) done(this.#refusal())
     else if (refusal !== null) done(unchangedError(refusal))
     else
       this.#confirmed(
@@ -126,7 +137,8 @@ export class Executor {
    * ended. `diskChanges` is the number of changes in the disk log when the script began.
    */
   confirmEarlierWrites(slot: number, ack: AckMode, diskChanges: number, confirmMs: number, done: Finished): void {
-    const finished = this.#disk.changes > diskChanges ? this.#disk.join(confirmMs, done) : done
+    const logged = this.#disk.unlessDropped(diskChanges, done)
+    const finished = this.#disk.changes > diskChanges ? this.#disk.join(confirmMs, logged) : logged
     if (ack === AckMode.Local) finished(null)
     else if (!this.#ownership.acceptsWrites(slot) || !this.#ownership.hasReplica(slot)) finished(notConfirmed())
     else this.#confirm(slot, ack, true, confirmMs, finished)
@@ -160,7 +172,8 @@ export class Executor {
       })
     const { asked, wrote } = effect
     const waitsForDisk = needsDisk === 'if changed' ? this.#disk.changes > changes : needsDisk && asked
-    const finished = waitsForDisk ? this.#disk.join(confirmMs, done) : done
+    const logged = this.#disk.unlessDropped(changes, done)
+    const finished = waitsForDisk ? this.#disk.join(confirmMs, logged) : logged
     if (ack === AckMode.Local || !asked) {
       acknowledge()
       finished(null)

@@ -24,6 +24,7 @@ import { CacheError } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
 import type { Timing } from '../../model/timing.ts'
 import type { Context } from '../context.ts'
+import type { DiskGate } from '../execute/disk-gate.ts'
 import { unchangedError } from '../execute/executor.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
 import { AckMode, type Requester } from '../operation.ts'
@@ -94,6 +95,7 @@ interface Attempt {
 export class CrossSlotTransactions {
   readonly #context: Context
   readonly #locks: SlotLocks
+  readonly #gate: DiskGate
   readonly #replicaReads: ReplicaReads
   readonly #calls: MemberCalls
   readonly #queues: TransactionQueues
@@ -103,7 +105,8 @@ export class CrossSlotTransactions {
    */
   #lastNumber: number
 
-  constructor(context: Context, locks: SlotLocks, replicaReads: ReplicaReads) {
+  constructor(context: Context, locks: SlotLocks, replicaReads: ReplicaReads, gate: DiskGate) {
+    this.#gate = gate
     this.#replicaReads = replicaReads
     this.#context = context
     this.#locks = locks
@@ -190,6 +193,7 @@ export class CrossSlotTransactions {
     else if (predicted.length > 0 && clock.now() >= deadlineMs)
       this.#abort(attempt, keys.length, tooManySteps(forwardTimeoutMs))
     else if (predicted.length > 0) this.#speculate(attempt, predicted, () => this.#execute(attempt, operations))
+    else if (entries.isDiskFailing && entries.hasWrites) this.#abort(attempt, keys.length, this.#gate.refusal())
     else if (entries.needsMissingMemory) this.#abort(attempt, keys.length, unchangedError('OUT_OF_MEMORY'))
     else this.#commit(attempt)
   }

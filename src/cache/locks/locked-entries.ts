@@ -55,6 +55,8 @@ export class LockedEntries
    * primary applies the writes in an atomic unit of its own.
    */
   readonly unit: AtomicUnit = new AtomicUnit()
+  /** Whether one of the primaries refuses writes, because its volume is full or failing. */
+  isDiskFailing = false
   /** For each primary that has reported a full store: the set of its locked slots. */
   readonly #full: ReadonlySet<number>[] = []
   readonly #missing = new Map<string, Version>()
@@ -124,7 +126,8 @@ export class LockedEntries
    * Adds the entries that the primary of `keys` has returned when it locked their slots. The
    * entries are kept without being copied.
    */
-  addLocked({ entries, remote, leases, missing, isFull }: Locked, keys: readonly Buffer[]): void {
+  addLocked({ entries, remote, leases, missing, isFull, isDiskFailing }: Locked, keys: readonly Buffer[]): void {
+    if (isDiskFailing) this.isDiskFailing = true
     for (const key of keys) this.#keys.add(key.toString('latin1'))
     for (const { key, ...version } of missing) this.#missing.set(key.toString('latin1'), version)
     if (isFull) this.#full.push(new Set(keys.map((key) => slotOf(key))))

@@ -166,7 +166,8 @@ export class SlotLocks {
       const version = store.missing.versionOf(key, ownership.term(slotOf(key)))
       return version === null ? [] : [{ key, ...version }]
     })
-    if (bytes <= maxBytes) respond({ entries, remote, leases, missing, isFull })
+    if (bytes <= maxBytes)
+      respond({ entries, remote, leases, missing, isFull, isDiskFailing: this.#router.gate.refuses })
     else {
       this.#release(id)
       respond(tooLarge('entries', maxBytes))
@@ -275,6 +276,7 @@ export class SlotLocks {
         else written.add(slot)
       }
     }
+    const { changes } = this.#disk
     const acknowledge = ownership.unacknowledged(() => store.unit.run('admitted', apply))
     this.#release(id)
     if (full && written.size > 0)
@@ -289,7 +291,7 @@ export class SlotLocks {
           if (confirmed) acknowledge()
           done(confirmed)
         })
-      const reply = (error: CacheError | null): void => respond(error ?? undefined)
+      const reply = this.#disk.unlessDropped(changes, (error) => respond(error ?? undefined))
       const finished = written.size > 0 ? this.#disk.join(ackMs, reply) : reply
       const awaited = ack === AckMode.Local ? [] : [...written]
       if (awaited.length === 0) acknowledge()
@@ -346,7 +348,7 @@ export class SlotLocks {
     if (!slots.isDisjointFrom(wantedEarlier)) return 'wait'
     const admissions = [...slots].map((slot) => this.#router.admission(slot))
     if (admissions.includes('forward')) return 'forward'
-    return admissions.includes('wait') ? 'wait' : 'execute'
+    return admissions.includes('wait') || this.#context.store.log?.admission === 'wait' ? 'wait' : 'execute'
   }
 }
 

@@ -37,6 +37,7 @@ interface FunctionCall {
   readonly heardBytes: number
   readonly ack: number
   readonly stores: boolean
+  readonly isReadOnly?: boolean
   readonly keys: readonly Buffer[]
   readonly body: Buffer
   readonly origin: string
@@ -47,10 +48,13 @@ interface FunctionCall {
  *
  *     u16 slot | u32 ms to wait | u48 count of the response window | u8 ack | u8 stores
  *     | u32 n | n x (u32 length | key) | u32 length | body | text origin
+ *
+ * `stores` is 1 if the request may need memory, 2 if it is known to only read, and otherwise 0.
  */
-export function encodeFunction({ slot, timeoutMs, heardBytes, ack, stores, keys, body, origin }: FunctionCall): Buffer {
+export function encodeFunction(call: FunctionCall): Buffer {
+  const { slot, timeoutMs, heardBytes, ack, stores, isReadOnly, keys, body, origin } = call
   const writer = new ByteWriter(256).u16(slot).u32(timeoutMs).u48(heardBytes).u8(ack)
-  writer.u8(stores ? 1 : 0).u32(keys.length)
+  writer.u8(stores ? 1 : isReadOnly ? 2 : 0).u32(keys.length)
   for (const key of keys) writer.block(key)
   return writer.block(body).text(origin).view()
 }
@@ -59,10 +63,20 @@ export function encodeFunction({ slot, timeoutMs, heardBytes, ack, stores, keys,
 export function decodeFunction(bytes: Buffer): FunctionCall {
   const reader = new ByteReader(Buffer.from(bytes))
   const [slot, timeoutMs, heardBytes] = [reader.u16(), reader.u32(), reader.u48()]
-  const [ack, stores] = [reader.u8(), reader.u8() === 1]
+  const [ack, stores] = [reader.u8(), reader.u8()]
   const keys: Buffer[] = []
   for (let left = reader.u32(); left > 0; left--) keys.push(reader.block())
-  return { slot, timeoutMs, heardBytes, ack, stores, keys, body: reader.block(), origin: reader.text() }
+  const call = {
+    slot,
+    timeoutMs,
+    heardBytes,
+    ack,
+    stores: stores === 1,
+    keys,
+    body: reader.block(),
+    origin: reader.text(),
+  }
+  return stores === 2 ? { ...call, isReadOnly: true } : call
 }
 
 /** Runs a request as one atomic unit, and checks its operations before it executes them. */
@@ -95,7 +109,7 @@ export class AtomicRequests {
 
   /** Builds the request that brings a script or transaction of a client to the slot's primary. */
   requestFor(request: AtomicRequest, slot: number): RemoteRequest {
-    const { keys, ack, requester, room = null, timing = null, origin, stores, onResult } = request
+    const { keys, ack, requester, room = null, timing = null, origin, stores, isReadOnly = false, onResult } = request
     const done: Finished = (error) => {
       remote.onEnd?.()
       request.done(error)
@@ -106,13 +120,14 @@ export class AtomicRequests {
       bytes: bytesOf(keys),
       timing,
       writes: true,
+      needsDisk: !isReadOnly,
       isIdempotent: false,
       possiblyApplied: false,
       requester,
       room,
       execute: (confirmMs) => this.execute(request, slot, ack, confirmMs, timing, done),
       encode: (timeoutMs, _sentMs, heardBytes) =>
-        encodeFunction({ slot, timeoutMs, heardBytes, ack, stores, keys, body: request.encode(), origin }),
+        encodeFunction({ slot, timeoutMs, heardBytes, ack, stores, isReadOnly, keys, body: request.encode(), origin }),
       onResponse: (reader) => {
         onResult(reader.block())
         readTiming(reader, timing)
@@ -217,7 +232,7 @@ export class AtomicRequests {
     }
     const fail = this.#router.refusal(slot, respond)
     const bytes = bytesOf(keys) + body.length
-    return { slot, bytes, timing, execute, fail }
+    return { slot, bytes, needsDisk: !call.isReadOnly, timing, execute, fail }
   }
 }
 

@@ -25,7 +25,7 @@ import type { BatchRunner } from '../execute/batch-runner.ts'
 import { DiskWait } from '../execute/disk-wait.ts'
 import type { Executor } from '../execute/executor.ts'
 import type { LargeWrites } from '../execute/large-writes.ts'
-import { AckMode, errorOfForwarded, Operation, OperationBatch, type Outcome } from '../operation.ts'
+import { AckMode, errorOfForwarded, Operation, OperationBatch, type Outcome, operationRow } from '../operation.ts'
 import { CONFIRM_SHARE, MAX_BATCH_EXECUTION_MS, MAX_BATCH_RESPONSE_BYTES } from '../options.ts'
 import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
 import { NoRoomError, SMALL_RESULT_BYTES } from '../response-room.ts'
@@ -247,7 +247,7 @@ export class BatchServer {
     } else if (admission === 'forward') {
       this.#counters.refusedTotal++
       KNOWN_TERM.write(response.u8(ResponseStatus.Refused), ownership.term(slot))
-    } else if (admission !== 'execute' || this.#isHeld(slot) || !this.#largeWrites.mayBegin(slot, operation.bytes)) {
+    } else if (admission !== 'execute' || this.#isHeld(slot) || !this.#mayBegin(slot)) {
       this.#heldSlots.add(slot)
       response.u8(ResponseStatus.RetrySingle)
     } else if (isUnit(operation)) {
@@ -257,6 +257,12 @@ export class BatchServer {
     } else {
       this.#runConfirmed(slot)
     }
+  }
+
+  #mayBegin(slot: number): boolean {
+    const operation = this.#operation
+    if (this.#router.gate.delays && (isUnit(operation) || operationRow(operation.code)?.writes)) return false
+    return this.#largeWrites.mayBegin(slot, operation.bytes)
   }
 
   #runUnit(from: string, slot: number): void {

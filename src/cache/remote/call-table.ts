@@ -174,6 +174,8 @@ export const COUNT = fanOut(
 export interface Clocks {
   readonly latest: Stamp
   readonly stampMs: number
+  /** The member is a primary that refuses writes, because its volume is full or failing. */
+  readonly isDiskFailing?: boolean
 }
 
 export const CLOCK = call(
@@ -186,7 +188,11 @@ export const CLOCK = call(
   mapped(
     proto.ClockResponse,
     (clocks: Clocks) => clocks,
-    ({ latest, stampMs }) => ({ latest: stampFromProto(latest), stampMs }),
+    ({ latest, stampMs, isDiskFailing }) => ({
+      latest: stampFromProto(latest),
+      stampMs,
+      ...(isDiskFailing && { isDiskFailing }),
+    }),
   ),
 )
 

@@ -14,7 +14,8 @@ import { hashTags, MAX_TAGS, type TagRule } from '../../model/tags.ts'
 import { compareStamps, laterStamp, MAX_COUNTER, type Stamp } from '../../model/version.ts'
 import type { Cluster, DatabaseSize, FlushResult, Subscriber } from '../cache.ts'
 import type { Context } from '../context.ts'
-import { DiskWait } from '../execute/disk-wait.ts'
+import type { DiskGate } from '../execute/disk-gate.ts'
+import { DiskWait, notOnDisk } from '../execute/disk-wait.ts'
 import { writesRefused } from '../execute/operation-check.ts'
 import { FLUSH_MARGIN_MS } from '../operation.ts'
 import { ASK_MS, CONFIRM_SHARE, COUNT_STEPS, FAN_OUT_RETRY_MS, PUBLISH_RETRY_MS } from '../options.ts'
@@ -51,6 +52,7 @@ export class ClusterCommands implements Cluster {
   readonly #fanOut: FanOut
   readonly #messages: MessageWait
   readonly #disk: DiskWait
+  readonly #gate: DiskGate
   readonly #subscribers = new Set<Subscriber>()
   readonly #calls: MemberCalls
   readonly #waitForReplicas: WaitForReplicas
@@ -63,19 +65,20 @@ export class ClusterCommands implements Cluster {
    */
   #nextSizes: Done<Sizes>[] | null = null
 
-  constructor(context: Context, fanOut: FanOut, messages: MessageWait) {
+  constructor(context: Context, fanOut: FanOut, messages: MessageWait, gate: DiskGate) {
     const { ownership } = context
     const calls = new MemberCalls(context.calls)
     this.#context = context
     this.#fanOut = fanOut
     this.#messages = messages
+    this.#gate = gate
     this.#disk = new DiskWait(context.store)
     this.#calls = calls
     this.#waitForReplicas = new WaitForReplicas(context)
     this.#sizes = fanOut.serve(SIZE, (_query, done) => done(this.sizesHere()))
     this.#randomKeyOf = fanOut.serve(RANDOM_KEY, (database, done) => this.#randomKeyHere(database, done))
     this.#countOf = fanOut.serve(COUNT, (query, done) => this.#countHere(query, done))
-    calls.handle(CLOCK, (asked, respond) => respond(this.#clockHere(asked)))
+    calls.handle(CLOCK, (asked, respond) => respond({ ...this.#clockHere(asked), isDiskFailing: this.#isDiskFailing }))
     this.#handleChange(FLUSH, ({ stamp, database }) => this.#flushHere(stamp, database))
     this.#handleChange(INVALIDATE, (rule) => ownership.invalidate(rule))
     this.#handleChange(INVALIDATE_TAGS, ({ latest, rules }) => this.#invalidateTagsHere(latest, rules))
@@ -149,6 +152,7 @@ export class ClusterCommands implements Cluster {
    */
   flushAtOnce(database: number): void {
     if (this.#context.ownership.refusesWrites) throw writesRefused()
+    if (this.#gate.refuses && this.#context.store.unit.admission !== 'admitted') throw this.#gate.refusal()
     const stamp = withMargin(this.#clockHere(null))
     this.#flushHere(stamp, database)
     this.#tellOthers(FLUSH, { stamp, database }, [], () => {})
@@ -239,9 +243,18 @@ export class ClusterCommands implements Cluster {
       done(writesRefused(), null)
       return
     }
+    if (this.#isDiskFailing) {
+      done(this.#gate.refusal(), null)
+      return
+    }
     const asked = prefix && ({ scope: 'prefix', prefix, ms: hybrid.stampMs(), counter: 0 } as const)
     const [names, unreachable, own] = [ownership.otherMembers(), ownership.unreachableMembers(), this.#clockHere(asked)]
     this.#calls.callAll(names, CLOCK, asked, ASK_MS, (clocks) => {
+      if (clocks.values().some(({ isDiskFailing }) => isDiskFailing)) {
+        // The question for the clocks has already invalidated a prefix.
+        done(prefix === null ? this.#gate.refusal() : notOnDisk(), null)
+        return
+      }
       // Report members that did not answer as unreached. Their clocks are unknown, so they may hold
       // entries that are newer than the timestamp of the flush or invalidation, and that therefore
       // survive it.
@@ -250,6 +263,13 @@ export class ClusterCommands implements Cluster {
         ...names.filter((name) => !clocks.has(name)),
       ])
     })
+  }
+
+  /** Whether the volume refuses writes, and this member is a primary. A replica refuses nothing. */
+  get #isDiskFailing(): boolean {
+    if (!this.#gate.refuses) return false
+    for (let slot = 0; slot < SLOT_COUNT; slot++) if (this.#context.ownership.isPrimary(slot)) return true
+    return false
   }
 
   /**

@@ -50,16 +50,18 @@ export interface Locked {
   readonly missing: readonly KeyVersion[]
   /** The primary, or a replica of one of the slots, has no memory for a further value. */
   readonly isFull: boolean
+  /** The primary refuses writes, because its volume is full or failing. */
+  readonly isDiskFailing?: boolean | undefined
 }
 
 const locked: Codec<Locked> = {
-  encode: ({ entries, remote, leases, missing, isFull }) => {
+  encode: ({ entries, remote, leases, missing, ...flags }) => {
     const message = {
       entries: NO_BYTES,
       remote: remote.map(({ entry, bytes }) => ({ entry: entryToBytes(entry), valueBytes: bytes })),
       leases: leases.map(entryToBytes),
       missing: missing.map(versionToProto),
-      isFull,
+      ...flags,
     }
     const write = (writer: ByteWriter): void => {
       for (const entry of entries) encodeEntry(writer, entry)
@@ -67,13 +69,14 @@ const locked: Codec<Locked> = {
     return encodeWithBulk(proto.LockResponse, message, [write])
   },
   decode: (bytes) => {
-    const { entries, remote, leases, missing, isFull } = decode(proto.LockResponse, bytes)
+    const { entries, remote, leases, missing, isFull, isDiskFailing } = decode(proto.LockResponse, bytes)
     return {
       entries: decodeEntries(entries),
       remote: remote.map(({ entry, valueBytes }) => ({ entry: entryFromBytes(entry), bytes: valueBytes })),
       leases: leases.map(entryFromBytes),
       missing: missing.map(versionFromProto),
       isFull,
+      ...(isDiskFailing && { isDiskFailing }),
     }
   },
 }

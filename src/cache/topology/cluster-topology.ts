@@ -233,6 +233,7 @@ export class ClusterTopology implements Topology {
       maxBytes,
       digest: `${hex(high)}${hex(low)}`,
       followers: this.#clusterInfo.replicas(),
+      volume: this.#context.store.log?.volume,
     }
   }
 }

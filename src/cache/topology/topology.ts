@@ -12,6 +12,7 @@ import type { ProtocolPorts } from '../../model/client-ports.ts'
 import type { Done } from '../../model/errors.ts'
 import type { MemberState } from '../../model/member-state.ts'
 import type { Removal } from '../../model/removal-reason.ts'
+import type { VolumeStats } from '../../model/store-log.ts'
 
 export type { Removal } from '../../model/removal-reason.ts'
 
@@ -102,6 +103,8 @@ export interface MemberStats {
    */
   readonly digest: string
   readonly followers: readonly ReplicaStats[]
+  /** Missing if the member has no data directory, or is of version 0.3.0. */
+  readonly volume?: VolumeStats | undefined
 }
 
 export interface MemberReport {

@@ -198,7 +198,10 @@ export class RequestOrder {
   atomically(request: AtomicRequest, bytes: number, writes: boolean): void {
     const { cache } = this.#session
     const begin: BeginUnit = (done, unit) =>
-      cache.atomically({ ...request, done, room: this.isClosed ? null : (request.room ?? null) }, unit)
+      cache.atomically(
+        { ...request, isReadOnly: !writes, done, room: this.isClosed ? null : (request.room ?? null) },
+        unit,
+      )
     const slots = request.keys.map((key) => slotIn(cache.database, key))
     for (const key of request.storedKeys ?? []) slots.push(slotOf(key))
     const slot = this.#expected === null ? null : onlySlot(slots)

@@ -10,7 +10,7 @@ const MAX_CODES = 128
 const MAX_CODE_CHARS = 64
 
 /** The errors that Redis gives before it executes a command. They count as rejected calls. */
-const REJECTION = /^(ASK|CLUSTERDOWN|CROSSSLOT|MOVED|NOAUTH|NOPERM|OOM|ERR wrong number of arguments) /
+const REJECTION = /^(ASK|CLUSTERDOWN|CROSSSLOT|MISCONF|MOVED|NOAUTH|NOPERM|OOM|ERR wrong number of arguments) /
 
 export interface CommandErrors {
   rejected: number

@@ -21,6 +21,9 @@
  * A batch costs CPU time on all members, and requests wait if batches follow each other closely. So
  * offers are paced, and the targets are served round robin. The first batches of a process are
  * small, because the transfer code is slow until V8 has compiled it.
+ *
+ * A member of a store whose volume is full or failing offers all its slots. It gets slots only from
+ * a leaving member that has no other target, so that reads go on.
  */
 
 import assert from 'node:assert/strict'
@@ -40,6 +43,7 @@ import { addToGroup, Role } from '../core/slot-table.ts'
 import {
   ACCEPT_WITHIN_MS,
   CALL_TIMEOUT_MS,
+  FAILING_DISK_MS,
   FIRST_BATCH_SLOTS,
   HURRIED_BATCH_SLOTS,
   IN_SYNC_BEFORE_RETURN_MS,
@@ -106,6 +110,8 @@ export class OwnershipTransfer {
    * over yet. The key is the number that identifies the old primary's offer.
    */
   readonly #awaited = new Map<number, SlotSet>()
+  /** The members that have recently reported a failing volume, with the time of the report. */
+  readonly #failingDisks = new Map<string, number>()
   #nextNumber = 1
   transferredTotal = 0
   revertedTotal = 0
@@ -138,6 +144,11 @@ export class OwnershipTransfer {
     return this.#delayed.size + this.#offered.size + this.#pendingTransfers.length > 0
   }
 
+  /** Whether this member refuses writes as a primary, because its volume is full or failing. */
+  get isDiskFailing(): boolean {
+    return this.#context.store.log?.admission === 'refuse'
+  }
+
   /**
    * Turns off the rate limit for slot transfers, so that each receiving member gets a batch of
    * slots in every tick.
@@ -148,13 +159,20 @@ export class OwnershipTransfer {
 
   /**
    * Starts to transfer this member's slots to other members, by offering them the slots. A leaving
-   * member offers all slots that another member can take. Any other member offers only the slots
-   * that should return to their preferred owners. O(slots).
+   * member, or one with a failing volume, offers all slots that another member can take. Any other
+   * member offers only the slots that should return to their preferred owners. O(slots).
    */
   offer(nowMs: number): void {
     const { leaving, table } = this.#context
     if (table.primaries === 0) return
-    const offers = leaving() ? this.#replicas.transferTargets(nowMs) : this.#returns(nowMs)
+    const failing = this.#failingDisks
+    for (const [name, sinceMs] of failing) if (nowMs - sinceMs >= FAILING_DISK_MS) failing.delete(name)
+    let offers =
+      leaving() || this.isDiskFailing
+        ? this.#replicas.transferTargets(nowMs, (name) => failing.has(name))
+        : this.#returns(nowMs)
+    if (leaving() && failing.size > 0 && offers.values().every(({ size }) => size === 0))
+      offers = this.#replicas.transferTargets(nowMs)
     for (const [target, slots] of offers) this.#offer(target, slots, null)
   }
 
@@ -172,7 +190,7 @@ export class OwnershipTransfer {
     if (isAnyUnsharded() && view().isAssigned(UNSHARDED_SLOT, self().name)) slots.delete(UNSHARDED_SLOT)
     forEachRange(slots, this.#replicas.rangeEnd, (from, to) => {
       const target = this.#returning(from, nowMs)
-      if (target !== undefined) addToGroup(returns, target, from, to)
+      if (target !== undefined && !this.#failingDisks.has(target)) addToGroup(returns, target, from, to)
     })
     return returns
   }
@@ -317,8 +335,10 @@ export class OwnershipTransfer {
       (failure, body) => {
         this.#offered.delete(target)
         if (failure !== null || body === null) return
-        const { number, accepted } = decode(proto.TransferOfferResponse, body)
-        this.#transfer(peer, number, slotsFromProto(accepted), earlier)
+        const { number, accepted, isDiskFailing } = decode(proto.TransferOfferResponse, body)
+        const isLastResort = this.#context.leaving() && this.#failingDisks.has(target)
+        if (isDiskFailing) this.#failingDisks.set(target, this.#context.clock.now())
+        if (!isDiskFailing || isLastResort) this.#transfer(peer, number, slotsFromProto(accepted), earlier)
       },
     )
   }
@@ -437,7 +457,11 @@ export class OwnershipTransfer {
     if (accepted.size > 0) this.#awaited.set(number, accepted)
     this.#requests.set(number, { from, atMs: clock.now(), taken: null })
     if (this.#requests.size > MAX_REMEMBERED_OFFERS) this.#requests.delete(this.#requests.keys().next().value as number)
-    return encode(proto.TransferOfferResponse, { number, accepted: slotsToProto(accepted) })
+    return encode(proto.TransferOfferResponse, {
+      number,
+      accepted: slotsToProto(accepted),
+      isDiskFailing: this.isDiskFailing,
+    })
   }
 
   /**

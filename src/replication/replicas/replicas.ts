@@ -244,13 +244,14 @@ export class Replicas {
    * by the successor's name. The successor is the first member in preference order that is live, is
    * not leaving, and has an in-sync copy.
    */
-  transferTargets(nowMs: number): Map<string, SlotSet> {
+  transferTargets(nowMs: number, isAvoided: (name: string) => boolean = () => false): Map<string, SlotSet> {
     const { table, view } = this.#context
     const targets = new Map<string, SlotSet>()
     const seen = new SlotSet()
     const shared = new SlotSet()
     for (const [name, sender] of this.#senders) {
       if (!view().isAvailable(name) || !view().ring.names.includes(name) || !sender.isInTime(nowMs)) continue
+      if (isAvoided(name)) continue
       const slots = table.primarySet().retainAll(sender.inSyncSlots)
       shared.addAll(slots.copy().retainAll(seen))
       seen.addAll(slots)
@@ -259,13 +260,14 @@ export class Replicas {
     // A slot with only one in-sync replica goes to that replica. The slots in `shared` have
     // several, so the preference order decides among them.
     for (const slots of targets.values()) slots.removeAll(shared)
-    for (const slot of shared) addToGroup(targets, this.#target(slot, nowMs) as string, slot)
+    for (const slot of shared) addToGroup(targets, this.#target(slot, nowMs, isAvoided) as string, slot)
     return targets
   }
 
   /** The first member in preference order that could take over the slot, or `undefined`. */
-  #target(slot: number, nowMs: number): string | undefined {
-    const isInSync = (name: string): boolean => this.#senders.get(name)?.inSync(slot, nowMs) === true
+  #target(slot: number, nowMs: number, isAvoided?: (name: string) => boolean): string | undefined {
+    const isInSync = (name: string): boolean =>
+      !isAvoided?.(name) && this.#senders.get(name)?.inSync(slot, nowMs) === true
     // Return early if no replica is in sync, because the search below would visit all members in
     // vain.
     if (!this.of(slot).some(({ peer }) => isInSync(peer.name))) return undefined

@@ -2,7 +2,11 @@
 import type { Metrics } from '../../observability/index.ts'
 import type { Persistence, PersistenceStats } from '../../persistence/index.ts'
 
-export function registerPersistenceMetrics(metrics: Metrics, persistence: Persistence | null): void {
+export function registerPersistenceMetrics(
+  metrics: Metrics,
+  persistence: Persistence | null,
+  refusedWrites: () => number,
+): void {
   const gauge = (name: string, help: string, of: (stats: PersistenceStats) => number): void =>
     metrics.gauge(`jackdaw_disk_${name}`, help, () => (persistence === null ? 0 : of(persistence.stats())))
   const counter = (name: string, help: string, of: (stats: PersistenceStats) => number): void =>
@@ -12,10 +16,19 @@ export function registerPersistenceMetrics(metrics: Metrics, persistence: Persis
   gauge('log_bytes', 'Size of the log since the last snapshot.', ({ logBytes }) => logBytes)
   gauge('snapshot_bytes', 'Size of the last snapshot.', ({ snapshotBytes }) => snapshotBytes)
   gauge('free_bytes', 'Free space of the volume.', ({ freeBytes }) => freeBytes)
+  gauge('capacity_bytes', 'Size of the volume.', ({ capacityBytes }) => capacityBytes)
+  gauge('failing', '1 while the volume is full or failing, or its files lack changes.', ({ hasFailed }) =>
+    Number(hasFailed),
+  )
+  counter(
+    'refused_writes_total',
+    'Writes that a store has refused because its volume was full or failing.',
+    refusedWrites,
+  )
   counter('snapshots_total', 'Snapshots written.', ({ snapshotsTotal }) => snapshotsTotal)
   counter(
     'failures_total',
-    'How often the disk failed or was too slow. Changes are then kept in memory only, until the next snapshot.',
+    'How often the disk failed, was too slow, or had no room for a snapshot.',
     ({ failuresTotal }) => failuresTotal,
   )
 }

@@ -363,7 +363,12 @@ test('a malformed response reports no results before it throws', () => {
   const told: number[] = []
   const [first, second] = [encodedOutcome(0), encodedOutcome(1)]
   const body = Buffer.concat([Buffer.from([ResponseStatus.Done, 0, 0, 0, 3]), first, second])
-  const operations = new Executor(new OperationRunner(a.store, a, a.hybrid, () => 'a', MIB), a, new DiskWait(a.store))
+  const operations = new Executor(
+    new OperationRunner(a.store, a, a.hybrid, () => 'a', MIB),
+    a,
+    new DiskWait(a.store),
+    a.router.gate,
+  )
   const request = transactionRequest(
     [getOf('k'), getOf('k'), getOf('k')],
     SLOT,

@@ -205,6 +205,7 @@ test('a member can be decommissioned by its name or by any of its addresses', ()
 test('statistics are decoded as they were encoded: truncated ones are malformed, and unknown fields are ignored', () => {
   const figures = memberFigures({
     followers: [{ name: 'b', lagMs: 12, backlogBytes: 2 ** 40, incompleteSlots: 7 }],
+    volume: { usedBytes: 2 ** 40, capacityBytes: 2 ** 41, isFailing: true },
   })
   const bytes = MEMBER_STATS.response.encode(figures)
   assert.equal(MEMBER_STATS.response.decode(bytes), figures)

@@ -56,24 +56,32 @@ const TEXT: Schema = { type: 'string' }
 const FLAG: Schema = { type: 'boolean' }
 const ADDRESS_OR_NULL: Schema = { type: ['string', 'null'] }
 
-/** Returns the JSON Schema of an object in which all these properties are required. */
-function objectOf(properties: Readonly<Record<string, Schema>>): Schema {
-  return { type: 'object', required: Object.keys(properties), properties }
+/** Returns the JSON Schema of an object in which all `properties` are required. */
+function objectOf(properties: Readonly<Record<string, Schema>>, optional: typeof properties = {}): Schema {
+  return { type: 'object', required: Object.keys(properties), properties: { ...properties, ...optional } }
 }
 
-const FIGURES_SCHEMA = objectOf({
-  ready: FLAG,
-  primarySlots: COUNT,
-  completeSlots: COUNT,
-  entries: COUNT,
-  bytes: COUNT,
-  maxBytes: COUNT,
-  digest: TEXT,
-  followers: {
-    type: 'array',
-    items: objectOf({ name: TEXT, lagMs: { type: 'number', minimum: 0 }, backlogBytes: COUNT, incompleteSlots: COUNT }),
+const FIGURES_SCHEMA = objectOf(
+  {
+    ready: FLAG,
+    primarySlots: COUNT,
+    completeSlots: COUNT,
+    entries: COUNT,
+    bytes: COUNT,
+    maxBytes: COUNT,
+    digest: TEXT,
+    followers: {
+      type: 'array',
+      items: objectOf({
+        name: TEXT,
+        lagMs: { type: 'number', minimum: 0 },
+        backlogBytes: COUNT,
+        incompleteSlots: COUNT,
+      }),
+    },
   },
-})
+  { volume: objectOf({ usedBytes: COUNT, capacityBytes: COUNT, isFailing: FLAG }) },
+)
 
 const MEMBER_SCHEMA = objectOf({
   name: TEXT,
