@@ -93,6 +93,9 @@ persistence:
   annotations: {}
   # -- Size of each volume. Allow three times `maxMemoryBytes` (four with `partition: refuse`).
   size: 8Gi
+  # -- Accepts a `size` below twice `maxMemoryBytes` (four times with `partition: refuse`), for
+  # example after the claims were expanded.
+  allowSmall: false
   # -- Storage class of the volumes. Empty: the default of the cluster.
   storageClass: ""
   # -- Access mode of the volumes.

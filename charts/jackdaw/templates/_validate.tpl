@@ -12,6 +12,7 @@ options, and the Kubernetes API the objects.
 {{- include "jackdaw.validatePods" . -}}
 {{- include "jackdaw.validateStop" . -}}
 {{- include "jackdaw.validateUpgrade" . -}}
+{{- include "jackdaw.validateVolumes" . -}}
 {{- include "jackdaw.validateServices" . -}}
 {{- include "jackdaw.validateMonitoring" . -}}
 {{- include "jackdaw.validateTls" . -}}
@@ -123,6 +124,17 @@ options, and the Kubernetes API the objects.
 {{- $needed := include "jackdaw.gracePeriodSeconds" . | int -}}
 {{- if and $asked (lt $asked $needed) -}}
 {{- fail (printf "stop.terminationGracePeriodSeconds is %d, but a stop needs %d: the sum of preStopSeconds, timeoutMs and 5 s" $asked $needed) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* A volume must hold the old and the new snapshot. A store also needs room for their logs, or it refuses writes. */}}
+{{- define "jackdaw.validateVolumes" -}}
+{{- if and (include "jackdaw.hasVolumes" .) (not .Values.persistence.allowSmall) -}}
+{{- $times := eq (include "jackdaw.option" (list . "partition")) "refuse" | ternary 4 2 -}}
+{{- $needed := mul (include "jackdaw.storeBytes" .) $times -}}
+{{- if lt (include "jackdaw.bytes" .Values.persistence.size | int64) $needed -}}
+{{- fail (printf "persistence.size is %s, but a volume needs at least %d times the memory for entries: set persistence.size=%dGi, or lower maxMemoryBytes. An installed release cannot change persistence.size: expand its claims, and set persistence.allowSmall=true" .Values.persistence.size $times (div (add $needed 1073741823) 1073741824)) -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 

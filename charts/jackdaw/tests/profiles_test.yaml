@@ -39,6 +39,16 @@ tests:
     set: { replicaCount: 5 }
     asserts:
       - matchRegexRaw: { pattern: "3 copies of each entry.\nProfile: store. Capacity: about 372 MiB" }
+  - it: refuses a volume that is too small for the memory
+    template: templates/statefulset.yaml
+    set: { resources.limits.memory: 16Gi }
+    asserts:
+      - failedTemplate: { errorPattern: "persistence.size=54Gi.*persistence.allowSmall=true" }
+  - it: keeps a small volume if that is allowed
+    template: templates/statefulset.yaml
+    set: { resources.limits.memory: 16Gi, persistence.allowSmall: true }
+    asserts:
+      - equal: { path: "spec.volumeClaimTemplates[0].spec.resources.requests.storage", value: 8Gi }
   - it: shows the capacity of a cache
     template: templates/NOTES.txt
     set: { profile: cache }

@@ -14,7 +14,7 @@ export function withoutVolumes({ storageClass }: Settings): string | null {
 
 /** The values of the chart for `persistence` or `backup`. */
 export function volumeValues(of: string, { storageClass }: Settings): string[] {
-  return ['enabled=true', 'size=1Gi', `storageClass=${storageClass}`].map((value) => `${of}.${value}`)
+  return ['enabled=true', 'size=2Gi', `storageClass=${storageClass}`].map((value) => `${of}.${value}`)
 }
 
 async function deleteAll(kube: Kube, ...options: string[]): Promise<void> {
