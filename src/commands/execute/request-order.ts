@@ -390,8 +390,8 @@ export class RequestOrder {
       this.#congested.delete(lane)
       if (lane.commands === 0) this.#remove(lane)
     }
-    if (isAbandoned || this.#command?.room.isBehind) return
-    if (this.#barred.length > 0) for (const begin of this.#barred.splice(0)) begin()
+    if (isAbandoned || this.#barred.length === 0 || this.#command?.room.isBehind) return
+    for (const begin of this.#barred.splice(0)) begin()
   }
 }
 
