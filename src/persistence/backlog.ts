@@ -7,11 +7,13 @@
  */
 
 /**
- * The writers of a store wait while more bytes than this are not on disk. Higher: longer waits and
- * larger losses in a power cut on a slow volume. Lower: more syncs, and their latency limits the
- * rate of writes.
+ * The window is what the disk has recently saved in this time, within the two limits. Higher:
+ * longer waits and larger losses in a power cut on a slow volume. Lower: more syncs, and their
+ * latency limits the rate of writes.
  */
-export const WINDOW_BYTES = 4 * 1024 * 1024
+const WINDOW_SECONDS = 0.5
+const MIN_WINDOW_BYTES = 4 * 1024 * 1024
+const MAX_WINDOW_BYTES = 24 * 1024 * 1024
 /** The writers also wait after this many seconds without progress. */
 const LATE_SECONDS = 2
 /**
@@ -24,18 +26,21 @@ const MIN_BYTES_PER_SECOND = 1024 * 1024
 export class Backlog {
   /** The bytes that were written to all logs of this process. */
   writtenBytes = 0
+  /** The writers of a store wait while more bytes than this are not on disk. */
+  windowBytes = MIN_WINDOW_BYTES
   isHung = false
   #settledBytes = 0
+  #settledBytesAtTick = 0
   #waitedSeconds = 0
 
   /** Whether a sync must begin without waiting for the next tick, so that the window stays open. */
   get needsSync(): boolean {
     const bytes = this.#bytes(0)
-    return bytes >= WINDOW_BYTES / 2 || (bytes > 0 && this.#waitedSeconds > 0)
+    return bytes >= this.windowBytes / 2 || (bytes > 0 && this.#waitedSeconds > 0)
   }
 
   exceedsWindow(unwrittenBytes: number): boolean {
-    return this.#bytes(unwrittenBytes) > WINDOW_BYTES || this.#waitedSeconds >= LATE_SECONDS
+    return this.#bytes(unwrittenBytes) > this.windowBytes || this.#waitedSeconds >= LATE_SECONDS
   }
 
   /** Notes that nobody needs to wait for the first `writtenBytes` any more. */
@@ -51,6 +56,9 @@ export class Backlog {
     const bytes = this.#bytes(unwrittenBytes)
     this.#waitedSeconds = bytes === 0 ? 0 : this.#waitedSeconds + 1
     this.isHung = this.#waitedSeconds > HUNG_SECONDS + bytes / MIN_BYTES_PER_SECOND
+    const bytesPerSecond = this.#settledBytes - this.#settledBytesAtTick
+    this.#settledBytesAtTick = this.#settledBytes
+    this.windowBytes = Math.min(MAX_WINDOW_BYTES, Math.max(MIN_WINDOW_BYTES, bytesPerSecond * WINDOW_SECONDS))
   }
 
   #bytes(unwrittenBytes: number): number {

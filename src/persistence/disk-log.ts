@@ -279,6 +279,10 @@ export class DiskLog implements StoreLog {
     return isStore && this.#file !== null && !this.hasGap && this.#roomBytes < store.stats().bytes
   }
 
+  get windowBytes(): number {
+    return this.#backlog.windowBytes
+  }
+
   get hasGap(): boolean {
     return this.#gapAfter !== null
   }

@@ -14,7 +14,6 @@ import type { Entry } from '../model/entry.ts'
 import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN } from '../model/slot.ts'
 import type { SlotSet } from '../model/slot-set.ts'
 import type { Store } from '../store/index.ts'
-import { WINDOW_BYTES } from './backlog.ts'
 import type { Disk, DiskDone, DiskFile } from './disk.ts'
 import { PART } from './file-names.ts'
 import { BATCH_BYTES, BATCH_HEADER_BYTES, BatchWriter, fileHeader, type Owner } from './records.ts'
@@ -63,6 +62,8 @@ interface Log {
    * The size in bytes of all changes in the log, including those that are not written to disk yet.
    */
   readonly bytes: number
+  /** See `Backlog.windowBytes`. */
+  readonly windowBytes: number
   /** Writes and syncs all changes that the log has so far. */
   syncAll(done: DiskDone): void
   /** Accounts for the space that the snapshot takes on the volume. */
@@ -179,7 +180,7 @@ export class Snapshot {
       this.#file?.sync(this.#then(written))
     }
     // One sync of the whole snapshot would hold up the syncs of the log, for which writers wait.
-    const isSyncDue = this.#parts.isStore && this.bytes - this.#syncedBytes >= WINDOW_BYTES
+    const isSyncDue = this.#parts.isStore && this.bytes - this.#syncedBytes >= this.#log.windowBytes
     this.#file?.write(batch.finish(), this.#then(isSyncDue ? sync : written))
   }
 
