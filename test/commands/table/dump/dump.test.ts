@@ -82,10 +82,7 @@ function compressedList(references: number): Buffer {
 
 test('a small payload that expands to very many items is refused', () => {
   assert.not.throws(() => loadValue(compressedList(1900)))
-  assert.throws(
-    () => loadValue(compressedList(2000)),
-    /one item per byte/,
-  )
+  assert.throws(() => loadValue(compressedList(2000)), /one item per byte/)
 })
 
 test('the deleted entries of a dumped stream count as work', () => {
