@@ -240,8 +240,6 @@ spec:
             matchLabels:
               app.kubernetes.io/name: jackdaw
               app.kubernetes.io/instance: "jackdaw"
-          matchLabelKeys:
-            - controller-revision-hash
       containers:
         - name: jackdaw
           image: "jackdaw:dev"

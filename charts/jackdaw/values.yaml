@@ -403,7 +403,7 @@ autoscaling:
 
 topologySpread:
   # -- What the scheduler does if it cannot spread the pods evenly: `ScheduleAnyway` or
-  # `DoNotSchedule`.
+  # `DoNotSchedule`. Use `DoNotSchedule` in production, with a node for each pod.
   whenUnsatisfiable: ScheduleAnyway
   # -- Spread the pods over zones as well as over nodes. Every node must have a zone label: the
   # scheduler ignores nodes without one.

@@ -13,6 +13,9 @@ image:
 resources:
   limits:
     memory: 2Gi
+# Needs a node for each pod. After a drain, uncordon the node before you drain the next one.
+topologySpread:
+  whenUnsatisfiable: DoNotSchedule
 members:
   existingSecret: jackdaw-members
 auth:

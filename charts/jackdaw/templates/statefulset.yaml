@@ -87,8 +87,6 @@ spec:
           labelSelector:
             matchLabels:
               {{- include "jackdaw.selectorLabels" $ | nindent 14 }}
-          matchLabelKeys:
-            - controller-revision-hash
         {{- end }}
         {{- end }}
       {{- with .Values.extraInitContainers }}

@@ -179,6 +179,21 @@ tests:
       - lengthEqual:
           path: spec.template.spec.topologySpreadConstraints
           count: 1
+  - it: keeps the spread of a store soft, so that it fits a small cluster
+    set: { profile: store }
+    asserts:
+      - equal: { path: "spec.template.spec.topologySpreadConstraints[0].whenUnsatisfiable", value: ScheduleAnyway }
+  - it: has a hard spread rule that counts cordoned nodes and the pods of all revisions
+    set: { profile: store, topologySpread.whenUnsatisfiable: DoNotSchedule }
+    asserts:
+      - equal:
+          path: spec.template.spec.topologySpreadConstraints
+          value:
+            - maxSkew: 1
+              topologyKey: kubernetes.io/hostname
+              whenUnsatisfiable: DoNotSchedule
+              labelSelector:
+                matchLabels: { app.kubernetes.io/name: jackdaw, app.kubernetes.io/instance: jackdaw }
   - it: can also spread pods over zones
     set:
       topologySpread.zones: true
