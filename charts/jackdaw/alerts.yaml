@@ -86,13 +86,12 @@
   expr: >-
     sum by (pod) (rate(jackdaw_replica_entries_rejected_total{<selector>}[5m])) > 0
     unless on () min(min_over_time(jackdaw_members{state="alive",<selector>}[5m])) < <wanted>
-    or sum by (pod) (rate(jackdaw_refused_commands_total{code=~"OOM|out_of_memory",<selector>}[5m])) > 0
   for: 5m
   labels: { severity: warning }
   annotations:
-    summary: A full member cannot store writes or replicas.
+    summary: A full member cannot store replicas.
     runbook_url: storage.md#jackdawreplicarefusals
-    description: "{{ $labels.pod }} refuses {{ $value | humanize }} writes or copies of slots a second. It or another member is full, and may not evict entries for them."
+    description: "{{ $labels.pod }} refuses {{ $value | humanize }} copies of slots a second. It is full, and may not evict entries for them."
 - alert: JackdawRequestsTimingOut
   expr: sum by (pod) (rate(jackdaw_forwarded_request_timeouts_total{<selector>}[5m])) > 0
   for: 5m
@@ -157,10 +156,12 @@
     summary: A member evicts all its entries within an hour.
     runbook_url: storage.md#jackdawevictionstorm
     description: "{{ $labels.pod }} evicts more entries in an hour than it is primary of. The cache is too small for what is written to it."
+# Misses are normal in a store, which is not sharded and evicts nothing: clients poll for jobs.
 - alert: JackdawHitRatioLow
   expr: >-
     sum(rate(jackdaw_hits_total{<selector>}[15m])) / sum(rate(jackdaw_gets_total{<selector>}[15m])) < 0.5
     and sum(rate(jackdaw_gets_total{<selector>}[15m])) > 1
+    unless on () (jackdaw_role{<selector>} unless on () jackdaw_evictions_total{<selector>} > 0)
   for: 30m
   labels: { severity: info }
   annotations:
@@ -209,21 +210,54 @@
     runbook_url: requests.md#jackdawcertificateexpiring
     description: "The certificate expires in {{ $value | humanizeDuration }}. Afterwards, clients refuse to connect."
 - alert: JackdawDiskFailing
-  expr: max by (pod) (jackdaw_disk_behind_seconds{<selector>}) > 30 or sum by (pod) (increase(jackdaw_disk_failures_total{<selector>}[10m])) > 0
+  expr: >-
+    max by (pod) (jackdaw_disk_failing{<selector>}) > 0
+    or max by (pod) (jackdaw_disk_behind_seconds{<selector>}) > 30
+    or sum by (pod) (increase(jackdaw_disk_failures_total{<selector>}[10m])) > 0
   for: 1m
   labels: { severity: warning }
   annotations:
     summary: Changes do not reach the disk.
     runbook_url: storage.md#jackdawdiskfailing
-    description: "The volume of {{ $labels.pod }} is full, fails, or is slower than the writes. The cache serves from memory. If all copies of an entry stop now, its latest changes are lost."
+    description: "The volume of {{ $labels.pod }} is full, fails, or is slower than the writes. A store refuses writes if no member with a healthy volume can take over. A cache serves from memory."
 - alert: JackdawDiskFillingUp
-  expr: max by (pod) (jackdaw_disk_free_bytes{<selector>}) < max by (pod) (jackdaw_disk_snapshot_bytes{<selector>})
+  expr: >-
+    max by (pod) (jackdaw_disk_free_bytes{<selector>}) < 0.2 * max by (pod) (jackdaw_disk_capacity_bytes{<selector>})
+    or max by (pod) (jackdaw_disk_free_bytes{<selector>}) < max by (pod) (jackdaw_disk_snapshot_bytes{<selector>})
+  for: 5m
+  labels: { severity: warning }
+  annotations:
+    summary: A volume is 80 % full, or has no room for the next snapshot.
+    runbook_url: storage.md#jackdawdiskfillingup
+    description: "The volume of {{ $labels.pod }} has only {{ $value | humanize1024 }}B free. Expand it."
+- alert: JackdawMemoryFillingUp
+  expr: max by (pod) (jackdaw_memory_protected_ratio{<selector>}) >= 0.8
+  for: 2m
+  labels: { severity: warning }
+  annotations:
+    summary: Keys that may not be evicted fill 80 % of the memory.
+    runbook_url: storage.md#jackdawmemoryfillingup
+    description: "The memory of {{ $labels.pod }} is {{ $value | humanizePercentage }} full. At 100 %, writes are refused. Raise the memory limit, or delete keys."
+# A failover can refuse writes for a moment. So a lack of members must last for minutes.
+- alert: JackdawWritesRefused
+  expr: >-
+    sum by (cause) (rate(jackdaw_refused_writes_total{cause!="members",<selector>}[5m])) > 0
+    or sum by (cause) (rate(jackdaw_refused_writes_total{<selector>}[2m])) > 0
+    and sum by (cause) (rate(jackdaw_refused_writes_total{<selector>}[2m] offset 2m)) > 0
+  for: 1m
+  labels: { severity: critical }
+  annotations:
+    summary: Writes are refused.
+    runbook_url: storage.md#jackdawwritesrefused
+    description: '{{ $value | humanize }} writes a second are refused. {{ if eq $labels.cause "memory" }}The memory is full: raise its limit, or delete keys.{{ else if eq $labels.cause "volume" }}A volume is full or failing: expand or repair it.{{ else }}Too few members are reachable: start the absent ones, or repair the network.{{ end }}'
+- alert: JackdawNodeLossRisk
+  expr: max by (node_name, effect) (jackdaw_node_loss_risk{<selector>}) > 0
   for: 15m
   labels: { severity: warning }
   annotations:
-    summary: A volume has no room for the next snapshot.
-    runbook_url: storage.md#jackdawdiskfillingup
-    description: "The volume of {{ $labels.pod }} has {{ $value | humanize1024 }}B free, which is less than its last snapshot."
+    summary: The loss of one node would lose keys or stop writes.
+    runbook_url: cluster.md#jackdawnodelossrisk
+    description: 'The loss of node {{ $labels.node_name }} would {{ if eq $labels.effect "keys" }}lose keys{{ else }}stop writes{{ end }}. Uncordon or add a node. If pods share a node, then delete one of them, and set topologySpread.whenUnsatisfiable=DoNotSchedule.'
 # From kube-state-metrics. Only with `backup.enabled`.
 - alert: JackdawBackupFailing
   expr: kube_cronjob_status_last_schedule_time{<backup>} unless on (namespace, cronjob) (kube_cronjob_status_last_successful_time{<backup>} >= on (namespace, cronjob) kube_cronjob_status_last_schedule_time{<backup>})

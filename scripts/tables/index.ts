@@ -10,6 +10,7 @@ import { ERRORS, type ErrorCode, type ErrorRow, publicCode } from '../../src/mod
 import { Metrics } from '../../src/observability/index.ts'
 import { routeTable } from '../../src/protocols/http/index.ts'
 import { COMMANDS } from '../../src/protocols/resp/index.ts'
+import { registerHealthMetrics } from '../../src/server/metrics/health.ts'
 import {
   describeProcess,
   registerMissMetrics,
@@ -112,6 +113,12 @@ function metrics(): string {
   registerNodeMetrics(described, new SystemClock(), nothing)
   registerSizeMetrics(described, { containerLimitBytes: null, targetBytes: 0 })
   registerMissMetrics(described, nothing, nothing)
+  registerHealthMetrics(described, {
+    role: nothing,
+    protectedShare: nothing,
+    refusedWrites: nothing,
+    nodeRisks: nothing,
+  })
   registerPersistenceMetrics(described, null, () => 0)
   registerProtocolMetrics(described, nothing, nothing, nothing)
   const rows = described

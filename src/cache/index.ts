@@ -16,14 +16,17 @@ export type { CacheStats } from './counters.ts'
 export { Database } from './databases.ts'
 export type { CacheCalls } from './ownership.ts'
 export type { ClusterInfo, Zones } from './topology/cluster-info.ts'
+export { rangesInUse, roleOf } from './topology/cluster-report.ts'
 export type {
   ClusterMember,
   ClusterReport,
   CopyInfo,
   JoinResult,
   MemberReport,
+  MemberRole,
   Removal,
   ReplicaStats,
   SlotRange,
   Topology,
 } from './topology/topology.ts'
+export { MEMBER_ROLES } from './topology/topology.ts'

@@ -5,6 +5,7 @@
  */
 
 import { ProtocolError } from '../../packages/client/src/index.ts'
+import { countOf } from '../lib/words.ts'
 import { EXIT, type ExitCode } from './exit-code.ts'
 import { clientCommand, databaseCommand, type Session, type Shell, withClient } from './session.ts'
 import { table } from './table.ts'
@@ -20,6 +21,8 @@ interface Report {
 
 interface MemberOfReport {
   readonly name: string
+  /** Present only if no database is sharded. */
+  readonly role?: string
   readonly state: string
   readonly leaving: boolean
   readonly zone: string
@@ -58,6 +61,7 @@ interface Explanation {
 
 const HEAD = [
   'member',
+  'role',
   'state',
   'ready',
   'slots',
@@ -70,6 +74,8 @@ const HEAD = [
   'gossip',
   'zone',
 ]
+/** These columns count slots, which say nothing if no database is sharded. */
+const SLOT_COLUMNS = ['slots', 'in sync', 'out of sync']
 const UNKNOWN = '-'
 
 export function addClusterCommand(shell: Shell): void {
@@ -118,29 +124,42 @@ async function cluster({ client, terminal, json, options }: Session<{ readonly r
   const reply = await client.command(words, { idempotent: true })
   if (!Buffer.isBuffer(reply)) throw new ProtocolError('the server did not return a cluster report')
   const report = JSON.parse(reply.toString()) as Report
+  const members = report.members.toSorted((a, b) => (a.name < b.name ? -1 : 1))
+  const isSharded = members.every(({ role }) => role === undefined)
   if (json) await terminal.write(`${reply}\n`)
   else {
-    const members = [...report.members].sort((a, b) => (a.name < b.name ? -1 : 1))
-    await terminal.write(table([HEAD, ...members.map(row)]))
-    const { seenBy, slots, unservedSlots, uncopiedSlots } = report
-    const alone = members.filter(({ state }) => state === 'alive' || state === 'suspect').length === 1
-    const replicas = alone ? 'no replicas: there is only one member' : `${uncopiedSlots} without an in-sync replica`
-    terminal.say(`seen by ${seenBy}: ${slots} slots, ${unservedSlots} without a primary, ${replicas}`)
+    const hidden = (isSharded ? ['role'] : SLOT_COLUMNS).map((column) => HEAD.indexOf(column))
+    await terminal.write(table([HEAD, ...members.map(row)].map((cells) => cells.filter((_, i) => !hidden.includes(i)))))
+    terminal.say(`seen by ${report.seenBy}: ${isSharded ? slotSummary(report) : roleSummary(members)}`)
   }
-  return report.unservedSlots === 0 ? EXIT.ok : EXIT.negative
+  const isServed = isSharded ? report.unservedSlots === 0 : members.some(({ role }) => role === 'primary')
+  return isServed ? EXIT.ok : EXIT.negative
 }
 
-function row({ name, state, leaving, zone, slots, addresses, figures }: MemberOfReport): string[] {
+function slotSummary({ members, slots, unservedSlots, uncopiedSlots }: Report): string {
+  const alone = members.filter(({ state }) => state === 'alive' || state === 'suspect').length === 1
+  const replicas = alone ? 'no replicas: there is only one member' : `${uncopiedSlots} without an in-sync replica`
+  return `${slots} slots, ${unservedSlots} without a primary, ${replicas}`
+}
+
+function roleSummary(members: readonly MemberOfReport[]): string {
+  const primary = members.find(({ role }) => role === 'primary')
+  const replicas = countOf(members.filter(({ role }) => role === 'replica').length, 'replica')
+  return primary === undefined ? 'no primary' : `primary ${primary.name}, ${replicas} in sync`
+}
+
+function row({ name, role = UNKNOWN, state, leaving, zone, slots, addresses, figures }: MemberOfReport): string[] {
   const status = leaving ? `${state}, leaving` : state
   const place = [addresses.gossip, zone === '' ? UNKNOWN : zone]
   if (figures === null)
-    return [name, status, UNKNOWN, String(slots), ...Array.from({ length: 6 }, () => UNKNOWN), ...place]
+    return [name, role, status, UNKNOWN, String(slots), ...Array.from({ length: 6 }, () => UNKNOWN), ...place]
   const { ready, completeSlots, entries, bytes, followers } = figures
   const lagMs = Math.max(0, ...followers.map((follower) => follower.lagMs))
   const sum = (of: (follower: (typeof followers)[number]) => number): number =>
     followers.reduce((total, one) => total + of(one), 0)
   return [
     name,
+    role,
     status,
     ready ? 'yes' : 'no',
     ...[slots, completeSlots, entries, bytes, Math.round(lagMs)].map(String),

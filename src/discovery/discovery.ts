@@ -33,6 +33,8 @@ export interface Candidate {
    */
   readonly lacksPrimaryLabel?: true
   readonly isUnready?: true
+  /** The Kubernetes node of the pod, once it is scheduled. */
+  readonly node?: string
   /** The memory limit in the spec of the pod. Set only for the pod of this process. */
   readonly memoryLimitBytes?: number
 }

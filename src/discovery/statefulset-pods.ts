@@ -80,7 +80,7 @@ interface PodObject {
     readonly deletionTimestamp?: unknown
     readonly ownerReferences?: readonly { readonly kind?: unknown; readonly name?: unknown }[]
   }
-  readonly spec?: { readonly containers?: unknown }
+  readonly spec?: { readonly containers?: unknown; readonly nodeName?: unknown }
   readonly status?: {
     readonly phase?: unknown
     readonly podIP?: unknown
@@ -232,6 +232,7 @@ export class StatefulSetPods {
       ...(lacks(this.#serviceLabel) ? { lacksLabel: true } : {}),
       ...(lacks(this.#primaryLabel) ? { lacksPrimaryLabel: true } : {}),
       ...(this.#primaryLabel !== undefined && !isReady(status?.conditions) ? { isUnready: true } : {}),
+      ...(typeof spec?.nodeName === 'string' ? { node: spec.nodeName } : {}),
       ...(memoryLimitBytes === null ? {} : { memoryLimitBytes }),
     }
   }
@@ -280,6 +281,7 @@ function isSame(a: Candidate, b: Candidate): boolean {
     a.lacksLabel === b.lacksLabel &&
     a.lacksPrimaryLabel === b.lacksPrimaryLabel &&
     a.isUnready === b.isUnready &&
+    a.node === b.node &&
     a.memoryLimitBytes === b.memoryLimitBytes
   )
 }

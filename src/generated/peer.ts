@@ -796,6 +796,10 @@ export interface MonitorResponse {
   readonly yours: readonly Sample[];
   /** The absent members for whose data some slots wait. */
   readonly awaited: readonly string[];
+  /** The share of the memory that eviction cannot free, from 0 to 1. */
+  readonly protectedShare: number;
+  /** Why writes were refused lately: WriteRefusalCause of src/observability/refusal-log.ts. */
+  readonly refusedWrites: readonly string[];
 }
 
 export interface Sample {
@@ -5730,6 +5734,8 @@ function createBaseMonitorResponse(): MonitorResponse {
     stalled: [],
     yours: [],
     awaited: [],
+    protectedShare: 0,
+    refusedWrites: [],
   };
 }
 
@@ -5761,6 +5767,12 @@ export const MonitorResponse: MessageFns<MonitorResponse> = {
     }
     for (const v of message.awaited) {
       writer.uint32(74).string(v!);
+    }
+    if (message.protectedShare !== 0) {
+      writer.uint32(81).double(message.protectedShare);
+    }
+    for (const v of message.refusedWrites) {
+      writer.uint32(90).string(v!);
     }
     return writer;
   },
@@ -5848,6 +5860,22 @@ export const MonitorResponse: MessageFns<MonitorResponse> = {
             }
 
             message.awaited.push(reader.string());
+            continue;
+          }
+          case 10: {
+            if (tag !== 81) {
+              break;
+            }
+
+            message.protectedShare = reader.double();
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.refusedWrites.push(reader.string());
             continue;
           }
         }

@@ -21,3 +21,11 @@ export interface MissProjection {
   /** The length of the time window that the counts cover, in ms. */
   readonly forMs: number
 }
+
+/** A projection from which no advice follows. */
+export const NO_PROJECTION: MissProjection = {
+  reads: 0,
+  misses: 0,
+  projected: MEMORY_FACTORS.map(() => null),
+  forMs: 0,
+}

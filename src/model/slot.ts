@@ -42,9 +42,13 @@ export function isAnyUnsharded(): boolean {
   return unshardedDatabases !== 0
 }
 
+export function isAnySharded(): boolean {
+  return unshardedDatabases !== 2 ** DATABASES - 1
+}
+
 /** Whether any key belongs to the slot. If no database is sharded, only one slot is in use. */
 export function isSlotInUse(slot: number): boolean {
-  return slot === UNSHARDED_SLOT || unshardedDatabases !== 2 ** DATABASES - 1
+  return slot === UNSHARDED_SLOT || isAnySharded()
 }
 
 export function isSharded(database: number): boolean {

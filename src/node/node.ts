@@ -145,6 +145,8 @@ export class Node {
   readonly background: Background
   /** The memory limit in the spec of this pod. `null` if it is unknown, or there is none. */
   podLimitBytes: number | null = null
+  /** The latest result of discovery. */
+  discovered: DiscoverySnapshot = { candidates: [], wanted: [], isLoaded: false }
   readonly #options: NodeOptions
   readonly #parts: NodeParts
   readonly #clock: Clock
@@ -688,6 +690,7 @@ export class Node {
 
   #discovered(snapshot: DiscoverySnapshot): void {
     if (this.#closed) return
+    this.discovered = snapshot
     this.#members.discovered(snapshot)
     this.#serviceLabel.discovered(snapshot)
     this.#seed()

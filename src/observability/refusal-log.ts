@@ -7,6 +7,7 @@
  * The protocol servers remove values from the reasons, and decide which errors are routine.
  */
 import type { Clock } from '../lib/clock.ts'
+import { ERRORS, publicCode } from '../model/errors.ts'
 import type { Sample } from './metric-registry.ts'
 import type { RefusedClient, RefusedCommand } from './top/top-report.ts'
 
@@ -23,6 +24,24 @@ export interface Refusal extends Pick<RefusedCommand, 'protocol' | 'command' | '
   readonly clientName?: string
 }
 
+/** The errors that refuse a valid write, by what the cluster lacks. */
+const WRITE_REFUSALS = [
+  ['OUT_OF_MEMORY', 'memory'],
+  ['DISK_FAILING', 'volume'],
+  ['NO_REPLICAS', 'members'],
+  ['PARTITIONED', 'members'],
+] as const
+export type WriteRefusalCause = (typeof WRITE_REFUSALS)[number][1]
+
+const CAUSES_BY_CODE = new Map<string, WriteRefusalCause>(
+  WRITE_REFUSALS.flatMap(([code, cause]) => [
+    [publicCode(code), cause],
+    [ERRORS[code].resp, cause],
+  ]),
+)
+
+/** A refused write stays the headline of the console for this long. */
+const RECENT_MS = 30_000
 /** A row is forgotten this long after its last error. */
 const KEPT_MS = 60 * 60_000
 const MAX_ROWS = 200
@@ -89,6 +108,22 @@ export class RefusalLog {
   /** Errors since the start, by protocol, command and code. */
   get totals(): readonly Sample[] {
     return [...this.#totals.values()]
+  }
+
+  /** Refused writes since the start. Each cause begins at 0, so a rate includes its first error. */
+  get refusedWrites(): Record<WriteRefusalCause, number> {
+    const counts = { memory: 0, volume: 0, members: 0 }
+    for (const { labels, value } of this.#totals.values()) {
+      const cause = CAUSES_BY_CODE.get(String(labels['code']))
+      if (cause !== undefined) counts[cause] += value
+    }
+    return counts
+  }
+
+  /** Why writes were refused within `RECENT_MS`. */
+  get recentCauses(): WriteRefusalCause[] {
+    const recent = this.rows().filter(({ lastMs }) => this.#clock.wallMs() - lastMs < RECENT_MS)
+    return [...new Set(recent.flatMap(({ code }) => CAUSES_BY_CODE.get(code) ?? []))]
   }
 
   #count(protocol: string, command: string, code: string): void {

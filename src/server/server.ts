@@ -21,11 +21,12 @@ import type { Logger } from '../lib/logger.ts'
 import type { Random } from '../lib/random.ts'
 import type { ProtocolPorts } from '../model/client-ports.ts'
 import { isLive } from '../model/member-state.ts'
-import type { MissProjection } from '../model/miss-projection.ts'
+import { type MissProjection, NO_PROJECTION } from '../model/miss-projection.ts'
+import { UNSHARDED_SLOT } from '../model/slot.ts'
 import { work } from '../model/work.ts'
 import { Node } from '../node/node.ts'
 import { Metrics } from '../observability/index.ts'
-import { type Counters, Monitor, Top } from '../observability/overview/index.ts'
+import { type Counters, Monitor, Top, WARNING_SHARE } from '../observability/overview/index.ts'
 import { RequestLog } from '../observability/request-log.ts'
 import type { Tracing } from '../observability/tracing.ts'
 import { type Owner, Persistence } from '../persistence/index.ts'
@@ -35,6 +36,7 @@ import { GrpcStreams } from '../transport/grpc.ts'
 import { httpOrigin } from './banner.ts'
 import { Gossip, type GossipOptions } from './gossip-port.ts'
 import { hostForMembers, MemberKeys } from './member-keys.ts'
+import { registerHealthMetrics } from './metrics/health.ts'
 import { describeProcess, registerMissMetrics, registerNodeMetrics, registerSizeMetrics } from './metrics/node.ts'
 import { registerPersistenceMetrics } from './metrics/persistence.ts'
 import { LATENCY_BOUNDS, requestsOf } from './metrics/protocols.ts'
@@ -201,7 +203,11 @@ export class Server {
       overview: (afterStep, done) => monitor.overview(afterStep, done),
       top: (done) => top.report(done),
     })
-    const projection = (): MissProjection => node.store.projection(node.cache.nowMs)
+    // Misses say nothing about the need for memory if keys that may not be evicted fill it.
+    const projection = (): MissProjection =>
+      node.evictionPolicy === 'noeviction' || node.store.protectedShare >= WARNING_SHARE
+        ? NO_PROJECTION
+        : node.store.projection(node.cache.nowMs)
     const top: Top = new Top({
       clock,
       background: node.background,
@@ -238,11 +244,26 @@ export class Server {
       refusals: requests.refusals,
       stalled: () => node.stalledMembers,
       awaited: () => node.awaitedMembers,
+      protectedShare: () => node.store.protectedShare,
+      isPrimary: () => node.isPrimary(UNSHARDED_SLOT),
+      primaryService: options.kubernetesPrimaryLabel === null ? null : `${options.kubernetesStatefulSet}-primary`,
+      layout: () => ({
+        pods: node.discovered.candidates,
+        wantedPods: node.discovered.wanted.length,
+        needsMajority: options.partition === 'refuse',
+        needsReplica: options.ack !== 'local',
+      }),
       counters: () => countersOf(node, protocolServers, top),
       slots: () => {
         const { failedOverTotal, slotsLostTotal, movedTotal } = node.stats().replication
         return { failedOver: failedOverTotal, lost: slotsLostTotal, transferred: movedTotal }
       },
+    })
+    registerHealthMetrics(metrics, {
+      role: () => monitor.role(),
+      protectedShare: () => node.store.protectedShare,
+      refusedWrites: () => requests.refusals.refusedWrites,
+      nodeRisks: () => monitor.nodeRisks(),
     })
     const admin = new AdminServer({
       metrics,

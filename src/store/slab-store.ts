@@ -464,6 +464,11 @@ export class SlabStore implements Store {
     )
   }
 
+  get protectedShare(): number {
+    const protectedBytes = Math.max(0, this.capacityBytes - this.#evictor.availableGranules * GRANULE_BYTES)
+    return protectedBytes / (protectedBytes + Math.max(0, this.roomBytes))
+  }
+
   bytesFor(entry: Entry): number {
     return this.#indexes.bytesFor(entry)
   }

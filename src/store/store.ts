@@ -329,6 +329,9 @@ export interface Store {
    */
   readonly roomBytes: number
 
+  /** The share of the memory that eviction cannot free. It is 1 if no `roomBytes` are left. */
+  readonly protectedShare: number
+
   /**
    * Returns the approximate memory that an entry takes, including its share of the indexes. O(1).
    */

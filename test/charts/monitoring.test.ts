@@ -4,6 +4,7 @@ import * as assert from 'uvu/assert'
 import { describedAlerts } from '../../scripts/tables/alerts.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { Metrics } from '../../src/observability/index.ts'
+import { registerHealthMetrics } from '../../src/server/metrics/health.ts'
 import { registerMissMetrics, registerNodeMetrics, registerSizeMetrics } from '../../src/server/metrics/node.ts'
 import { registerPersistenceMetrics } from '../../src/server/metrics/persistence.ts'
 import { registerProtocolMetrics } from '../../src/server/metrics/protocols.ts'
@@ -29,6 +30,12 @@ async function sampled(): Promise<ReadonlyMap<string, Sampled>> {
   registerNodeMetrics(described, new SystemClock(), nothing)
   registerSizeMetrics(described, { containerLimitBytes: null, targetBytes: 0 })
   registerMissMetrics(described, nothing, nothing)
+  registerHealthMetrics(described, {
+    role: nothing,
+    protectedShare: nothing,
+    refusedWrites: nothing,
+    nodeRisks: nothing,
+  })
   registerPersistenceMetrics(described, null, () => 0)
   registerProtocolMetrics(described, nothing, nothing, nothing)
   const found = new Map<string, Sampled>()

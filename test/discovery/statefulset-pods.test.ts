@@ -274,4 +274,12 @@ test('a returned snapshot does not change', () => {
   assert.is(before.wanted.length, 3)
 })
 
+test('a pod has its node once it is scheduled', () => {
+  const pods = new StatefulSetPods({ statefulSet: 'jackdaw', selfUid: 'uid', gossipPort: 7946 })
+  pods.statefulSetSeen({ metadata: { name: 'jackdaw' }, spec: { replicas: 1 } })
+  pods.podsListed([podObject('jackdaw-0', 'uid')])
+  pods.podSeen({ ...podObject('jackdaw-0', 'uid'), spec: { nodeName: 'east' } })
+  assert.is(pods.snapshot().candidates[0]?.node, 'east')
+})
+
 test.run()

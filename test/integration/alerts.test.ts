@@ -12,6 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { PROFILES } from '../../src/config/profiles.ts'
+import type { Overview } from '../../src/observability/overview/overview-types.ts'
 import { type Process, Processes, setPairs } from '../support/processes.ts'
 import { missing, skipIf } from '../support/skip.ts'
 import { until } from '../support/until.ts'
@@ -99,10 +100,11 @@ class MonitoredCluster {
 
   /** Waits until every slot has a replica. That takes seconds, which would count as an hour. */
   async settle(): Promise<void> {
-    await until(async () => {
-      const report = await (await fetch(`${this.#url}/console/overview`)).json()
-      return (report as { verdict: { level: string } }).verdict.level === 'ok'
-    }, 'the cluster to settle')
+    await until(async () => (await this.overview()).verdict.update.mayStart, 'the cluster to settle')
+  }
+
+  async overview(): Promise<Overview> {
+    return (await (await fetch(`${this.#url}/console/overview`)).json()) as Overview
   }
 
   async scrape(): Promise<void> {
@@ -112,7 +114,8 @@ class MonitoredCluster {
       const text = await fetch(`${member.adminUrl}/metrics`).then((response) => response.text())
       const started = String(this.#startSeconds.getOrInsert(member, this.seconds))
       for (const [, name = '', labels = '', value = ''] of text.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm)) {
-        if (!RULES.includes(`${name}{`)) continue
+        // The disk of this machine may well be 80 % full.
+        if (!RULES.includes(`${name}{`) || name === 'jackdaw_disk_capacity_bytes') continue
         const series = `${name}{pod="${member.name}",instance="${member.child.pid}",${labels}}`
         values.set(series, name === 'jackdaw_process_start_time_seconds' ? started : value)
       }
@@ -143,12 +146,13 @@ class MonitoredCluster {
 }
 
 /** Expects that a query has exactly these series at the time of the last scrape. */
-function expectation({ seconds }: MonitoredCluster, query: string, ...series: string[]): object {
+function expectation({ seconds }: { readonly seconds: number }, query: string, ...series: string[]): object {
   const samples = series.map((labels) => ({ labels, value: 1 }))
   return { expr: `group by (alertname) (${query})`, eval_time: `${seconds}s`, exp_samples: samples }
 }
 
-function evaluate(folder: string, series: readonly object[], expectations: readonly object[]): void {
+function evaluate(series: readonly object[], expectations: readonly object[]): void {
+  const folder = mkdtempSync(join(tmpdir(), 'jackdaw-rules-'))
   const interval = `${INTERVAL_SECONDS}s`
   const tests = [{ interval, input_series: series, promql_expr_test: expectations }]
   writeFileSync(join(folder, 'rules.yaml'), `groups:\n- name: jackdaw\n  rules:\n${RULES.replace(/^/gm, '  ')}`)
@@ -157,6 +161,7 @@ function evaluate(folder: string, series: readonly object[], expectations: reado
     JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: interval, tests }),
   )
   const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', 'test.json'], { cwd: folder })
+  rmSync(folder, { recursive: true })
   assert.is(status, 0, `${stdout}${stderr}`)
 }
 
@@ -184,12 +189,95 @@ for (const profile of Object.keys(PROFILES)) {
       await cluster.serve(7)
       const alert = 'alertname="JackdawMemberMissing"'
       expectations.push(expectation(cluster, `ALERTS{alertstate="firing",${alert}}`, `{${alert}}`))
-      evaluate(folder, cluster.series(), expectations)
+      evaluate(cluster.series(), expectations)
     } finally {
       await cluster.processes.close()
       rmSync(folder, { recursive: true })
     }
   })
 }
+
+function firing(seconds: number, ...names: string[]): object {
+  return expectation({ seconds }, 'ALERTS{alertstate="firing"}', ...names.map((name) => `{alertname="Jackdaw${name}"}`))
+}
+
+for (const policy of ['noeviction', 'volatile-lru']) {
+  test(`${policy}: alerts and the console warn before a store is full, and report its first refused write`, async () => {
+    const cluster = new MonitoredCluster({ profile: 'store', 'eviction-policy': policy })
+    try {
+      await cluster.processes.startAll()
+      await cluster.settle()
+      await cluster.serve(10)
+      assert.is((await cluster.overview()).advice === null, policy === 'noeviction')
+      await until(async () => {
+        await cluster.write(50)
+        return /^The usable memory of .+ is 8\d % full/.test((await cluster.overview()).verdict.title)
+      }, 'the warning')
+      await cluster.serve(3)
+      const warned = firing(cluster.seconds, 'MemoryFillingUp')
+
+      const { url } = cluster.processes.members.get('jackdaw-0') as Process
+      for (let i = 0, status = 0; status !== 507; i++) {
+        assert.ok(i < 2000)
+        status = (await fetch(`${url}/set`, { method: 'POST', body: `{"last-${i}":"${VALUE.repeat(4)}"}` })).status
+      }
+      for (let i = 0; i < 3; i++) {
+        await cluster.scrape()
+        await until(
+          async () => (await cluster.overview()).verdict.title === 'Writes are refused: the memory is full.',
+          'the headline',
+        )
+      }
+      assert.is((await cluster.overview()).advice, null)
+      evaluate(cluster.series(), [warned, firing(cluster.seconds, 'MemoryFillingUp', 'WritesRefused')])
+    } finally {
+      await cluster.processes.close()
+    }
+  })
+}
+
+/** Evaluates the rules on made-up series of one pod, whose names lack the prefix. */
+function evaluateSeries(all: Readonly<Record<string, string>>, ...expectations: object[]): void {
+  const series = Object.entries({ 'build_info{}': '1x99', ...all }).map(([name, values]) => ({
+    series: `jackdaw_${name.replace('{', '{pod="jackdaw-0",')}`,
+    values,
+  }))
+  evaluate(series, expectations)
+}
+
+test('a node that must not fail raises an alert after 15 minutes', () => {
+  const risk = { 'node_loss_risk{node_name="east",effect="writes"}': '1x31 stale' }
+  evaluateSeries(risk, firing(870), firing(900, 'NodeLossRisk'), firing(960))
+})
+
+test('a volume raises a warning above 80 %, and a critical alert if writes are refused', () => {
+  const volume = {
+    'disk_capacity_bytes{}': '100x60',
+    'disk_free_bytes{}': '21x19 19x40',
+    'disk_failing{}': '0x40 1x19',
+    'refused_writes_total{cause="volume"}': '0x40 1x19',
+  }
+  evaluateSeries(
+    volume,
+    firing(570),
+    firing(900, 'DiskFillingUp'),
+    firing(1320, 'DiskFillingUp', 'DiskFailing', 'WritesRefused'),
+  )
+})
+
+test('a lack of members raises an alert if it lasts, but not in a failover', () => {
+  const never = expectation({ seconds: 900 }, 'count_over_time(ALERTS{alertstate="firing"}[1d])')
+  evaluateSeries(
+    { 'refused_writes_total{cause="members"}': '0x9 50 90x19 90+9x20' },
+    never,
+    firing(1200, 'WritesRefused'),
+  )
+})
+
+test('misses raise an alert in a cache, but not in a store', () => {
+  const misses = { 'gets_total{}': '0+99x99', 'hits_total{}': '0x99', 'role{role="primary"}': '1x99' }
+  evaluateSeries({ ...misses, 'evictions_total{}': '5x99' }, firing(2700, 'HitRatioLow'))
+  evaluateSeries({ ...misses, 'evictions_total{}': '0x99' }, firing(2700))
+})
 
 test.run()

@@ -9,6 +9,7 @@ import { Browser, NO_BROWSER } from '../support/browser.ts'
 import { call } from '../support/http-client.ts'
 import { kill, type LoneMember, startLoneMember } from '../support/lone-member.ts'
 import { underPrefix } from '../support/prefix-proxy.ts'
+import { Processes } from '../support/processes.ts'
 import { RawClient } from '../support/raw-resp.ts'
 import { skipIf } from '../support/skip.ts'
 
@@ -361,6 +362,23 @@ test('without a response, the page says how old its figures are', async ({ brows
   await kill(member)
   await browser.until('document.querySelector("h1").innerText.startsWith("No connection to 127.0.0.1")')
   assert.match((await browser.texts('.verdict')).join(), /figures below are .* old.*Unknown/s)
+})
+
+test('a store has a primary, replicas and volumes, and no slots', async ({ browser }) => {
+  const folder = mkdtempSync(`${tmpdir()}/jackdaw-console-`)
+  const store = new Processes(['a', 'b', 'c'], { profile: 'store', 'data-dir': `${folder}/{name}` })
+  try {
+    await store.startAll()
+    await browser.open(`${store.members.get('a')?.url}/console`)
+    await browser.until('document.querySelector(".verdict")?.innerText.includes("with 2 replicas in sync")')
+    assert.equal((await browser.texts('[data-label=Role]')).sort(), ['Primary', 'Replica', 'Replica'])
+    assert.match((await browser.texts('[data-label=Volume]')).join(), '%')
+    assert.not.match((await browser.texts('main')).join(), /slot|cache/i)
+    await checkLayouts(browser)
+  } finally {
+    await store.close()
+    rmSync(folder, { recursive: true })
+  }
 })
 
 test.run()

@@ -48,4 +48,14 @@ test('a flood of invented commands and names neither grows the log nor displaces
   )
 })
 
+test('refused writes of all protocols are counted by cause, and are recent for 30 s', () => {
+  const clock = new FakeClock()
+  const log = new RefusalLog(clock)
+  for (const code of ['OOM', 'out_of_memory', 'NOREPLICAS', 'partitioned', 'disk_failing']) log.add({ ...OOM, code })
+  clock.advance(30_000)
+  for (const code of ['MISCONF', 'ERR']) log.add({ ...OOM, code })
+  assert.equal(log.refusedWrites, { memory: 2, volume: 2, members: 2 })
+  assert.equal(log.recentCauses, ['volume'])
+})
+
 test.run()

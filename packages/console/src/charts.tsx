@@ -18,7 +18,7 @@ interface Measure {
   readonly memberTitle: string
   readonly format: (value: number) => string
   readonly axis?: (value: number) => string
-  readonly lines: (history: History) => readonly ChartLine[]
+  readonly lines: (history: History, isSharded: boolean) => readonly ChartLine[]
   /**
    * Returns the chart line of the member with this name. It is used when the chart shows one line
    * for each member.
@@ -71,9 +71,10 @@ const MEASURES: readonly Measure[] = [
     title: 'Memory',
     memberTitle: 'Memory',
     format: bytes,
-    lines: (history) => [
-      line('', history.sum('bytes')),
-      { name: 'limit', values: history.sum('maxBytes'), isLimit: true },
+    // Without sharding, all keys must fit into one member.
+    lines: (history, isSharded) => [
+      line('', isSharded ? history.sum('bytes') : history.max('bytes')),
+      { name: 'limit', values: isSharded ? history.sum('maxBytes') : history.max('maxBytes'), isLimit: true },
     ],
     of: (history, name) => history.of(name, 'bytes'),
     scale: (lines) => fromZero(lines, 1024, binaryUnit(lines)),
@@ -98,6 +99,7 @@ const MEASURES: readonly Measure[] = [
 ]
 
 interface ChartsProps {
+  readonly isSharded: boolean
   readonly history: History
   readonly members: readonly ShownMember[]
   readonly events: readonly ShownEvent[]
@@ -106,7 +108,15 @@ interface ChartsProps {
   readonly setByMember: (byMember: boolean) => void
 }
 
-export function Charts({ history, members, events, numbers, byMember, setByMember }: ChartsProps): JSX.Element {
+export function Charts({
+  history,
+  isSharded,
+  members,
+  events,
+  numbers,
+  byMember,
+  setByMember,
+}: ChartsProps): JSX.Element {
   const [cursor, setCursor] = useState<number | null>(null)
   const { times } = history
   const failures = events.filter(({ kind, ms }) => kind === 'failed' && ms >= (times[0] ?? 0))
@@ -151,7 +161,7 @@ export function Charts({ history, members, events, numbers, byMember, setByMembe
                 values: measure.of(history, name),
                 member: numbers.of(name),
               }))
-            : measure.lines(history)
+            : measure.lines(history, isSharded)
           const title = byMember ? measure.memberTitle : measure.title
           const values = valuesOf(measure, lines, history, byMember, cursor)
           return (

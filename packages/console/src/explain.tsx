@@ -33,11 +33,11 @@ export const REASON_NAMES: Readonly<Record<MissReason, string>> = {
  */
 const ADVICE: Readonly<Record<MissReason, string>> = {
   evicted: 'The cache is too small for the keys that are read. Top shows which prefix fills it.',
-  expired: 'Keys are still read after their time to live. A longer one gives more hits.',
+  expired: 'Clients read keys after their time to live.',
   deleted: 'Clients read keys that a client has deleted.',
   invalidated: 'Clients read keys that were invalidated. Smaller groups remove fewer keys.',
-  flushed: 'The cache is filling again after a flush.',
-  lost: 'The cache is filling again after a member without replicas has failed.',
+  flushed: 'Clients read keys of a database that was flushed.',
+  lost: 'A member has failed, and no complete copy of its keys was left.',
   conflict: 'The cache is filling again after a partition or a pause. A deposed primary had written these keys.',
   unknown: 'These keys were never written, or were removed long ago. Top lists the most frequent misses.',
 }

@@ -7,12 +7,13 @@ import { useRef } from 'preact/hooks'
 import { ago, bytes, clock, milliseconds, percent, tenths, whole } from '../../../src/lib/format.ts'
 import { countOf, durationOf } from '../../../src/lib/words.ts'
 import type { ShownEvent } from '../../../src/observability/overview/events.ts'
-import type {
-  Forwarding,
-  Overview,
-  ShownCopy,
-  ShownMember,
-  SlotGroup,
+import {
+  type Forwarding,
+  type Overview,
+  type ShownCopy,
+  type ShownMember,
+  type SlotGroup,
+  WARNING_SHARE,
 } from '../../../src/observability/overview/overview-types.ts'
 import { REJOIN_GRACE_MS } from '../../../src/placement/options.ts'
 import { urlOf } from './api.ts'
@@ -37,7 +38,7 @@ export interface OverviewProps {
 }
 
 export function OverviewView({ overview, history, isStale, byMember, setByMember }: OverviewProps): JSX.Element {
-  const { members, events, copies, slots, forwarding, advice } = overview
+  const { members, events, copies, slots, forwarding, advice, isSharded } = overview
   const numbers = new MemberNumbers(members.map(({ name }) => name))
   const isEmpty = members.every(({ keys }) => keys === 0 || keys === null)
   return (
@@ -48,19 +49,20 @@ export function OverviewView({ overview, history, isStale, byMember, setByMember
           <Members members={members} numbers={numbers} seenBy={overview.seenBy} />
           <Charts
             history={history}
+            isSharded={isSharded}
             members={members}
             events={events}
             numbers={numbers}
             byMember={byMember}
             setByMember={setByMember}
           />
-          <Slots groups={slots} members={members} numbers={numbers} uncopied={overview.uncopied} />
+          {isSharded && <Slots groups={slots} members={members} numbers={numbers} uncopied={overview.uncopied} />}
         </div>
         <div class="stack">
           {overview.refused > 0 && <RefusedNote count={overview.refused} />}
           {isEmpty && <FirstKey respPort={overview.respPort} />}
           <CapacityPanel {...overview.capacity} />
-          {members.length > 1 && <Copies copies={copies} members={members} numbers={numbers} />}
+          {isSharded && members.length > 1 && <Copies copies={copies} members={members} numbers={numbers} />}
           {advice !== null && <MoreMemory {...advice} />}
           {members.length > 1 && forwarding !== null && <Forwarded {...forwarding} />}
           <Events events={events} nowMs={overview.nowMs} />
@@ -155,6 +157,8 @@ const STATES: Readonly<Record<ShownMember['state'], readonly [IconName, string]>
   down: ['bad', 'Down'],
 }
 
+const ROLES = { primary: <b>Primary</b>, replica: 'Replica', out_of_sync: 'Replica, not in sync', none: '–' } as const
+
 function Members({
   members,
   numbers,
@@ -166,6 +170,8 @@ function Members({
 }): JSX.Element {
   const versions = [...new Set(members.map(({ version }) => version).filter((version) => version !== ''))].sort()
   const hasZones = members.some(({ zone }) => zone !== '')
+  const hasRoles = members.some(({ role }) => role !== null)
+  const hasVolumes = members.some(({ volume }) => volume !== null)
   const limits = new Set(members.map(({ maxBytes }) => maxBytes).filter((limit) => limit !== null))
   const [limit] = limits.size === 1 ? limits : []
   const note = `${versions.length === 1 ? `version ${versions[0]}` : `versions ${versions.join(', ')}`}, as seen by ${seenBy}`
@@ -176,9 +182,11 @@ function Members({
           <tr>
             <th>Name</th>
             <th>State</th>
+            {hasRoles && <th>Role</th>}
             {hasZones && <th>Zone</th>}
             {versions.length > 1 && <th>Version</th>}
             <th>Memory{limit === undefined ? '' : ` of ${bytes(limit)}`}</th>
+            {hasVolumes && <th>Volume</th>}
             <th class="num">Requests</th>
             <th class="num">Replication lag</th>
             <th class="num">Keys</th>
@@ -187,7 +195,7 @@ function Members({
         </thead>
         <tbody>
           {members.map((member) => {
-            const { name, state, downMs, zone, version, keys, requests, cpu, lagMs } = member
+            const { name, role, state, downMs, zone, version, keys, requests, cpu, lagMs } = member
             const [icon, text] = STATES[state]
             return (
               <tr key={name}>
@@ -198,6 +206,7 @@ function Members({
                   <Icon name={icon} /> {text}
                   {downMs !== null && ` for ${durationOf(downMs)}`}
                 </td>
+                {role !== null && <td data-label="Role">{ROLES[role]}</td>}
                 {hasZones && (
                   <td data-label="Zone" class="dim">
                     {zone}
@@ -207,8 +216,17 @@ function Members({
                 <td data-label="Memory" class="nowrap">
                   <Memory {...member} />
                 </td>
+                {hasVolumes && (
+                  <td data-label="Volume" class="nowrap">
+                    <Volume {...member} />
+                  </td>
+                )}
                 <Figure label="Requests" value={requests} format={(value) => `${whole(value)}/s`} />
-                <Figure label="Lag" value={members.length > 1 ? lagMs : null} format={milliseconds} />
+                <Figure
+                  label="Lag"
+                  value={members.length > 1 && (role === null || role === 'primary') ? lagMs : null}
+                  format={milliseconds}
+                />
                 <Figure label="Keys" value={keys} format={whole} />
                 <Figure label="CPU" value={cpu} format={percent} />
               </tr>
@@ -220,13 +238,24 @@ function Members({
   )
 }
 
-function Memory({ bytes: used, maxBytes }: ShownMember): JSX.Element {
+function Memory({ bytes: used, maxBytes, protectedShare }: ShownMember): JSX.Element {
   if (used === null || maxBytes === null) return <span class="dim">–</span>
-  const share = used / maxBytes
+  const share = Math.max(used / maxBytes, protectedShare)
   return (
     <>
-      <Bar share={share} class={share > FULL_SHARE ? 'full' : ''} />
+      <Bar share={share} class={protectedShare >= WARNING_SHARE ? 'scarce' : share > FULL_SHARE ? 'full' : ''} />
       {bytes(used)}
+    </>
+  )
+}
+
+function Volume({ volume }: ShownMember): JSX.Element {
+  if (volume === null) return <span class="dim">–</span>
+  const { usedShare, isFailing } = volume
+  return (
+    <>
+      <Bar share={usedShare} class={usedShare >= WARNING_SHARE ? 'scarce' : ''} />
+      {isFailing ? <span class="bad">Failing</span> : percent(usedShare)}
     </>
   )
 }
@@ -427,7 +456,7 @@ function FirstKey({ respPort }: { readonly respPort: number }): JSX.Element {
   return (
     <Panel title="Write the first key" class="early">
       <div class="pad">
-        <p class="dim">This cache is empty. Any of these writes a key:</p>
+        <p class="dim">There are no keys yet. Any of these writes a key:</p>
         <pre>{`curl -d '{"hello":"world"}' ${urlOf('/set')}${respPort === 0 ? '' : overResp}`}</pre>
         <p>
           <a href="docs">All HTTP routes, to try here</a>

@@ -22,7 +22,7 @@ const INTERVAL_MS = 2000
 const NOTED_MEMORY_SHARE = 1 / 4
 const WARNED_BUFFER_BYTES = 2 ** 20
 const NO_TRAFFIC = 'No key stands out in the last 30 s.'
-const NO_KEYS = 'The cache has no keys.'
+const NO_KEYS = 'There are no keys.'
 const PHASES = [
   { field: 'queueMs', name: 'queue', mark: 'q' },
   { field: 'forwardMs', name: 'forward', mark: 'f' },

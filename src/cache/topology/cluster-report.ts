@@ -3,8 +3,17 @@
  * `GET /cluster`.
  */
 import { formatAddress } from '../../lib/address.ts'
-import { SLOT_COUNT } from '../../model/slot.ts'
-import type { ClusterMember, ClusterReport, ClusterSnapshot, MemberReport, MemberStats } from './topology.ts'
+import { isLive } from '../../model/member-state.ts'
+import { isAnySharded, SLOT_COUNT, UNSHARDED_SLOT } from '../../model/slot.ts'
+import type {
+  ClusterMember,
+  ClusterReport,
+  ClusterSnapshot,
+  MemberReport,
+  MemberRole,
+  MemberStats,
+  SlotRange,
+} from './topology.ts'
 
 /**
  * Builds the cluster report. The map `figures` holds the statistics of each member that answered,
@@ -35,10 +44,27 @@ export function clusterReport(
     slots: SLOT_COUNT,
     unservedSlots: shares.get(null)?.slots ?? 0,
     uncopiedSlots,
-    members: members.map((member) =>
-      memberReport(member, shares.get(member.name), withRanges, figures.get(member.name) ?? null),
-    ),
+    members: members.map((member) => {
+      const report = memberReport(member, shares.get(member.name), withRanges, figures.get(member.name) ?? null)
+      const role = roleOf(member, ranges)
+      return role === undefined ? report : { ...report, role }
+    }),
   }
+}
+
+/** The ranges that can have keys. If no database is sharded, all other slots are empty. */
+export function rangesInUse(ranges: readonly SlotRange[]): readonly SlotRange[] {
+  return isAnySharded() ? ranges : ranges.filter(({ from, to }) => from <= UNSHARDED_SLOT && UNSHARDED_SLOT <= to)
+}
+
+/** Returns `undefined` if a database is sharded, because each member then has several roles. */
+export function roleOf({ name, state }: ClusterMember, ranges: readonly SlotRange[]): MemberRole | undefined {
+  if (isAnySharded()) return undefined
+  const [range] = isLive({ state }) ? rangesInUse(ranges) : []
+  if (range?.owner === name) return 'primary'
+  const copy = range?.copies.find((each) => each.name === name)
+  if (copy === undefined) return 'none'
+  return copy.complete ? 'replica' : 'out_of_sync'
 }
 
 interface Share {

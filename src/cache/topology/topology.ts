@@ -107,8 +107,14 @@ export interface MemberStats {
   readonly volume?: VolumeStats | undefined
 }
 
+/** `replica`: in sync. `out_of_sync`: a replica that is not. `none`: the member keeps no copy. */
+export const MEMBER_ROLES = ['primary', 'replica', 'out_of_sync', 'none'] as const
+export type MemberRole = (typeof MEMBER_ROLES)[number]
+
 export interface MemberReport {
   readonly name: string
+  /** Present only if no database is sharded, so that all keys have the same primary. */
+  readonly role?: MemberRole
   readonly state: MemberState
   readonly leaving: boolean
   readonly zone: string

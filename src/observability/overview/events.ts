@@ -22,6 +22,8 @@ export const EVENT_KINDS = [
   'transferred',
   /** The member began to evict entries. */
   'full',
+  /** No database is sharded, and the member became the primary of all keys. */
+  'primary',
 ] as const
 export type EventKind = (typeof EVENT_KINDS)[number]
 
@@ -64,6 +66,9 @@ const TOGETHER_MS = 10_000
  */
 const FAILOVER_MS = 30_000
 
+/** If no database is sharded, these events are mostly about empty slots. */
+const SLOT_EVENTS: readonly EventKind[] = ['took-over', 'transferred']
+
 export class EventLog {
   #records: EventRecord[] = []
 
@@ -89,9 +94,9 @@ export class EventLog {
 }
 
 /** Merges the records of all members into events with a description, the newest first. */
-export function describeEvents(records: readonly EventRecord[]): ShownEvent[] {
+export function describeEvents(records: readonly EventRecord[], isSharded: boolean): ShownEvent[] {
   const shown: ShownEvent[] = []
-  const sorted = [...records].sort((a, b) => a.ms - b.ms)
+  const sorted = records.filter(({ kind }) => isSharded || !SLOT_EVENTS.includes(kind)).sort((a, b) => a.ms - b.ms)
   const merged: EventRecord[] = []
   for (const record of sorted) {
     // Drop duplicates: every member reports the start, stop or failure of another member.
@@ -105,7 +110,7 @@ export function describeEvents(records: readonly EventRecord[]): ShownEvent[] {
     for (const other of merged)
       if (other !== record && isTogether(parts.at(-1) as EventRecord, other)) parts.push(other)
     for (const part of parts) told.add(part)
-    shown.push({ ms: record.ms, kind: record.kind, text: sentenceOf(record, parts, merged) })
+    shown.push({ ms: record.ms, kind: record.kind, text: sentenceOf(record, parts, merged, isSharded) })
   }
   return shown.sort((a, b) => b.ms - a.ms).slice(0, SHOWN_EVENTS)
 }
@@ -114,6 +119,7 @@ function sentenceOf(
   { kind, member, ms }: EventRecord,
   parts: readonly EventRecord[],
   all: readonly EventRecord[],
+  isSharded: boolean,
 ): string {
   const names = listOf([...new Set(parts.map((part) => part.member))].sort())
   const slots = countOf(
@@ -138,6 +144,7 @@ function sentenceOf(
     case 'failed':
       return `${names} failed: the other members got no response.`
     case 'ready':
+      if (!isSharded) return `${names} ${parts.length === 1 ? 'is' : 'are'} ready.`
       return parts.length === 1
         ? `${member} is ready: all its slots are in sync.`
         : `${names} are ready: all their slots are in sync.`
@@ -148,9 +155,12 @@ function sentenceOf(
       return `${names} took over ${slots} of ${failure.member} within ${durationOf(Math.max(NOTICE_MS, untilMs - failure.ms))}. Writes of the last milliseconds before the failure may be lost.`
     }
     case 'lost':
+      if (!isSharded) return `${names} found no replica in sync. Keys may be missing.`
       return `${names} found no replica in sync for ${slots}. Keys of these slots are missing.`
     case 'transferred':
       return `${names} transferred ${slots} to other members.`
+    case 'primary':
+      return `${member} became the primary.`
     case 'full':
       return `${names} reached ${parts.length === 1 ? 'its' : 'their'} memory limit, so keys are evicted.`
   }
@@ -165,5 +175,5 @@ function isSame(record: EventRecord, kind: EventKind, member: string, ms: number
  * console shows both as one event.
  */
 function isTogether(a: EventRecord, b: EventRecord): boolean {
-  return a.kind === b.kind && b.ms >= a.ms && b.ms - a.untilMs <= TOGETHER_MS
+  return a.kind === b.kind && a.kind !== 'primary' && b.ms >= a.ms && b.ms - a.untilMs <= TOGETHER_MS
 }

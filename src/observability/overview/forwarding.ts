@@ -17,6 +17,9 @@ export interface ForwardingInput {
   /** The options `replicas` and `maxStaleMs` of this member. */
   readonly replicas: number
   readonly maxStaleMs: number
+  readonly isSharded: boolean
+  /** The Kubernetes Service that leads to the primary, if there is one. */
+  readonly primaryService: string | null
 }
 
 /**
@@ -37,7 +40,9 @@ export function forwardingOf(input: ForwardingInput): Forwarding | null {
   }
 }
 
-function adviceOf({ maxStaleMs, replicas, members }: ForwardingInput): string {
+function adviceOf({ maxStaleMs, replicas, members, isSharded, primaryService }: ForwardingInput): string {
+  if (!isSharded)
+    return `Connect clients to the primary${primaryService === null ? '' : `: use the Service ${primaryService}`}.`
   if (maxStaleMs === 0) return 'If reads may be a moment old, set maxStaleMs, so that replicas answer them.'
   if (replicas + 1 < members)
     return 'If all keys fit into each member, keep a copy on each: replicas=all, or copies=all in the chart.'

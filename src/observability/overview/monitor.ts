@@ -3,7 +3,14 @@
  * minutes and a log of events. The member that serves the console asks the others for theirs.
  */
 
-import type { CacheCalls, ClusterInfo, Topology } from '../../cache/index.ts'
+import {
+  type CacheCalls,
+  type ClusterInfo,
+  type MemberRole,
+  rangesInUse,
+  roleOf,
+  type Topology,
+} from '../../cache/index.ts'
 import * as proto from '../../generated/peer.ts'
 import { CallKind } from '../../generated/peer.ts'
 import { type Clock, type Timer, untilNext } from '../../lib/clock.ts'
@@ -16,6 +23,7 @@ import type { RefusalLog } from '../refusal-log.ts'
 import { CopyProgress } from './copy-progress.ts'
 import { EventLog, NOTICE_MS } from './events.ts'
 import { type Counters, History, KEPT_SAMPLES, STEP_MS } from './history.ts'
+import { type NodeLayout, type NodeRisk, nodeRisksOf } from './node-risks.ts'
 import { overviewOf } from './overview.ts'
 import type { MemberFigures, Overview } from './overview-types.ts'
 
@@ -71,7 +79,12 @@ export interface MonitorParts {
    */
   readonly stalled: () => readonly string[]
   readonly awaited: () => readonly string[]
-  readonly refusals: Pick<RefusalLog, 'unexpected'>
+  readonly refusals: Pick<RefusalLog, 'unexpected' | 'recentCauses'>
+  readonly protectedShare: () => number
+  readonly layout: () => NodeLayout
+  /** Whether this member is the primary of the databases that are not sharded. */
+  readonly isPrimary: () => boolean
+  readonly primaryService: string | null
 }
 
 export class Monitor {
@@ -86,6 +99,7 @@ export class Monitor {
   #members = new Map<string, string>()
   #clusterInfoVersion = ''
   #ready = false
+  #isPrimary = false
   #slots: SlotCounters = { failedOver: 0, lost: 0, transferred: 0 }
   #evicted = 0
   #evictedMs = Number.NEGATIVE_INFINITY
@@ -139,10 +153,24 @@ export class Monitor {
             nowMs: nowMs(),
             afterStep,
             resizeCommand,
+            primaryService: this.#parts.primaryService,
+            needsVolume: this.#parts.layout().needsMajority,
+            nodeRisks: this.nodeRisks(),
           }),
         )
       }),
     )
+  }
+
+  /** The role of this member, if no database is sharded. */
+  role(): MemberRole | undefined {
+    const { members, ranges } = this.#parts.topology.snapshot()
+    return members[0] && roleOf(members[0], ranges)
+  }
+
+  nodeRisks(): NodeRisk[] {
+    const { members, ranges } = this.#parts.topology.snapshot()
+    return nodeRisksOf(this.#parts.layout(), members, rangesInUse(ranges))
   }
 
   /** Fetches the current figures and the new samples of all other live members. */
@@ -179,6 +207,8 @@ export class Monitor {
       projection: this.#parts.projection(),
       stalled: this.#parts.stalled(),
       awaited: this.#parts.awaited(),
+      protectedShare: this.#parts.protectedShare(),
+      refusedWrites: this.#parts.refusals.recentCauses,
     }
   }
 
@@ -225,6 +255,9 @@ export class Monitor {
     if (took > 0) this.#events.add('took-over', topology.self, nowMs(), took)
     if (now.lost > last.lost) this.#events.add('lost', topology.self, nowMs(), now.lost - last.lost)
     if (gave > 0) this.#events.add('transferred', topology.self, nowMs(), gave)
+    const wasPrimary = this.#isPrimary
+    this.#isPrimary = !this.#parts.isSharded && this.#parts.isPrimary()
+    if (this.#isPrimary && !wasPrimary) this.#events.add('primary', topology.self, nowMs())
     const wasReady = this.#ready
     this.#ready = clusterInfo.ready()
     if (this.#ready && !wasReady) this.#events.add('ready', topology.self, nowMs())

@@ -6,6 +6,9 @@ import type { MemoryAdvice } from '../memory-advice.ts'
 import type { EventRecord, ShownEvent } from './events.ts'
 import type { Sample } from './history.ts'
 
+/** The console warns if this share of a volume is used, or of memory that cannot be evicted. */
+export const WARNING_SHARE = 0.8
+
 export interface RunningCopy {
   readonly to: string
   /**
@@ -31,6 +34,10 @@ export interface MemberFigures {
   readonly stalled: readonly string[]
   /** The absent members for whose data some slots wait. */
   readonly awaited: readonly string[]
+  /** The share of the memory that eviction cannot free. At 1, writes are refused. */
+  readonly protectedShare: number
+  /** Why the member has lately refused writes. See `WriteRefusalCause`. */
+  readonly refusedWrites: readonly string[]
 }
 
 /** The state of a member in the console. `unknown`: it did not respond within a second. */
@@ -39,6 +46,8 @@ export type ShownState = 'ready' | 'copying' | 'leaving' | 'unknown' | 'down'
 export interface ShownMember {
   readonly name: string
   readonly state: ShownState
+  /** `null` if a database is sharded. */
+  readonly role: 'primary' | 'replica' | 'out_of_sync' | 'none' | null
   /** How long the member has been down. `null` if it is up, or the time is unknown. */
   readonly downMs: number | null
   readonly zone: string
@@ -55,6 +64,9 @@ export interface ShownMember {
   readonly bytes: number | null
   readonly maxBytes: number | null
   readonly lagMs: number | null
+  /** See `MemberFigures`. 0 if the member did not respond. */
+  readonly protectedShare: number
+  readonly volume: { readonly usedShare: number; readonly isFailing: boolean } | null
 }
 
 /** A group of slots that have the same primary and the same in-sync replicas. */
@@ -73,7 +85,7 @@ export interface ShownCopy extends RunningCopy {
 /**
  * The health level of the cluster. `warn`: a member is down or not ready, or slots lack a replica.
  * `bad`: some keys are not served, or a member cannot be sent data, or a member is down while slots
- * lack a replica or another member does not respond.
+ * lack a replica or another member does not respond. `concerns.ts` has further reasons for both.
  */
 export type Level = 'ok' | 'warn' | 'bad'
 
@@ -95,6 +107,8 @@ export interface Forwarding {
 
 export interface Overview {
   readonly seenBy: string
+  /** False if no database is sharded. The members then have roles, and slots say nothing. */
+  readonly isSharded: boolean
   /** The port for Redis clients. */
   readonly respPort: number
   /** `maxBytes` is the size of the entries that fit, counting each entry once. */

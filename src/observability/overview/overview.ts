@@ -7,6 +7,7 @@ import { memoryAdviceOf, type ResizeCommand } from '../memory-advice.ts'
 import { describeEvents, type EventRecord } from './events.ts'
 import { forwardingOf } from './forwarding.ts'
 import { FIGURES, STEP_MS } from './history.ts'
+import type { NodeRisk } from './node-risks.ts'
 import type { MemberFigures, Overview, RunningCopy, ShownCopy, ShownMember, SlotGroup } from './overview-types.ts'
 import { verdictOf } from './verdict.ts'
 
@@ -29,12 +30,16 @@ export interface OverviewInput {
    */
   readonly afterStep: number
   readonly resizeCommand: ResizeCommand
+  readonly primaryService: string | null
+  /** Whether a primary refuses writes while its volume is failing. */
+  readonly needsVolume: boolean
+  readonly nodeRisks: readonly NodeRisk[]
 }
 
 const SHOWN_RANGES = 200
 
 export function overviewOf(input: OverviewInput): Overview {
-  const { report, respPort, ranges, figures, replicas, maxStaleMs, nowMs, afterStep } = input
+  const { report, respPort, ranges, figures, replicas, maxStaleMs, nowMs, afterStep, isSharded, primaryService } = input
   const samples = [...figures.values()].flatMap((member) => member.samples)
   const records = [...figures.values()].flatMap(({ events }) => events)
   // Take the members' current figures from the second newest sampling interval, as the charts do,
@@ -52,12 +57,13 @@ export function overviewOf(input: OverviewInput): Overview {
   const copies = running.flatMap(({ name, copies }) => copies.map((copy) => shownCopy(name, copy)))
   // Use only the figures of members that respond. The figures of the other members are outdated.
   const responding = members.filter(({ name, state }) => name === report.seenBy || !['down', 'unknown'].includes(state))
-  const named = (list: 'stalled' | 'awaited'): string[] =>
+  const named = (list: 'stalled' | 'awaited' | 'refusedWrites'): string[] =>
     [...new Set(responding.flatMap(({ name }) => figures.get(name)?.[list] ?? []))].sort()
   const isUncopied = ({ owner, copies }: SlotRange): boolean =>
     owner !== null && !copies.some(({ complete }) => complete)
   return {
     seenBy: report.seenBy,
+    isSharded,
     respPort,
     capacity: capacityOf(members, input),
     nowMs,
@@ -66,9 +72,14 @@ export function overviewOf(input: OverviewInput): Overview {
       slots,
       copies,
       replicas,
-      isSharded: input.isSharded,
+      isSharded,
       stalled: named('stalled'),
       awaited: named('awaited'),
+      refusedWrites: [
+        ...named('refusedWrites'),
+        ...(input.needsVolume && members.some(isFailingPrimary) ? ['volume'] : []),
+      ],
+      nodeRisks: input.nodeRisks,
     }),
     members,
     slots,
@@ -77,12 +88,20 @@ export function overviewOf(input: OverviewInput): Overview {
       .slice(0, SHOWN_RANGES)
       .map(({ from, to }) => [from, to] as const),
     copies,
-    forwarding: forwardingOf({ samples, nowMs, members: members.length, replicas, maxStaleMs }),
+    forwarding: forwardingOf({
+      samples,
+      nowMs,
+      members: members.length,
+      replicas,
+      maxStaleMs,
+      isSharded,
+      primaryService,
+    }),
     advice: memoryAdviceOf(
       running.map(({ projection }) => projection),
       input.resizeCommand,
     ),
-    events: describeEvents(records),
+    events: describeEvents(records, isSharded),
     refused: running.reduce((sum, { refused }) => sum + refused, 0),
     stepMs: STEP_MS,
     figures: FIGURES,
@@ -90,6 +109,10 @@ export function overviewOf(input: OverviewInput): Overview {
       members.map(({ name }) => [name, (figures.get(name)?.samples ?? []).filter(([step]) => step > afterStep)]),
     ),
   }
+}
+
+function isFailingPrimary({ role, slots, volume }: ShownMember): boolean {
+  return volume?.isFailing === true && (role === null ? slots > 0 : role === 'primary')
 }
 
 /** Slots are spread evenly, so the smallest member limits the capacity. */
@@ -109,25 +132,32 @@ function shownMember(
   step: number,
   nowMs: number,
 ): ShownMember {
-  const { name, zone, slots, state, leaving, figures: stats } = member
+  const { name, role = null, zone, slots, state, leaving, figures: stats } = member
   const isDown = state === 'dead'
   const failure = isDown ? records.findLast((record) => record.kind === 'failed' && record.member === name) : undefined
   const last = isDown ? undefined : figures?.samples.findLast(([at]) => at === step)
   const figure = (wanted: (typeof FIGURES)[number]): number | null => last?.[FIGURES.indexOf(wanted) + 1] ?? null
+  const primaryKeys = isDown ? null : figures?.samples.at(-1)?.[FIGURES.indexOf('keys') + 1]
+  const volume = stats?.volume
   const requests = (['http', 'resp', 'text', 'grpc'] as const).map(figure)
   return {
     name,
     state: isDown ? 'down' : stats === null ? 'unknown' : leaving ? 'leaving' : stats.ready ? 'ready' : 'copying',
+    role,
     downMs: failure === undefined ? null : nowMs - failure.ms,
     zone,
     version: figures?.version ?? '',
     slots,
-    keys: isDown ? null : (figures?.samples.at(-1)?.[FIGURES.indexOf('keys') + 1] ?? null),
+    keys: (role === null ? primaryKeys : stats?.entries) ?? null,
     requests: last === undefined ? null : requests.reduce<number>((sum, rate) => sum + (rate ?? 0), 0),
     cpu: figure('cpu'),
     bytes: stats?.bytes ?? null,
     maxBytes: stats?.maxBytes ?? null,
     lagMs: stats === null ? null : Math.max(0, ...stats.followers.map(({ lagMs }) => lagMs)),
+    protectedShare: stats === null ? 0 : (figures?.protectedShare ?? 0),
+    volume: volume
+      ? { usedShare: volume.usedBytes / (volume.capacityBytes || Infinity), isFailing: volume.isFailing }
+      : null,
   }
 }
 

@@ -5,15 +5,16 @@
  */
 
 import { countOf, durationOf, listOf } from '../../lib/words.ts'
+import { type ConcernInput, concernsOf } from './concerns.ts'
 import type { Level, ShownCopy, ShownMember, SlotGroup, Verdict } from './overview-types.ts'
+import { type Summary, TAKEOVER_TEXT, unshardedSummary } from './unsharded-verdict.ts'
 
-export interface VerdictInput {
-  readonly members: readonly ShownMember[]
+export interface VerdictInput extends ConcernInput {
   readonly slots: readonly SlotGroup[]
   readonly copies: readonly ShownCopy[]
   /** The number of replicas that each slot should have. */
   readonly replicas: number
-  /** False if no database is sharded. Members without a copy are then empty by design. */
+  /** False if no database is sharded. */
   readonly isSharded: boolean
   /**
    * The members that answer gossip probes but cannot be sent any data, usually because of a wrong
@@ -27,9 +28,32 @@ export interface VerdictInput {
 const NEARLY_FULL_SHARE = 0.75
 const NO_REPLICAS = 'Keys have no replicas (replicas=0). If a member fails, its keys are lost.'
 
-type Summary = Pick<Verdict, 'level' | 'title' | 'text' | 'update'>
+/** The most urgent finding is the headline. The other findings are listed among the checks. */
+export function verdictOf(input: VerdictInput): Verdict {
+  const { members, replicas, isSharded, stalled, awaited } = input
+  const verdict: Verdict = {
+    ...(isSharded
+      ? shardedVerdict(input)
+      : { ...unshardedSummary(members, replicas, awaited), checks: [readyCheck(members)] }),
+    ...(stalled.length > 0 ? stalledSummary(stalled) : {}),
+  }
+  const concerns = concernsOf(input)
+  // A wrong MTU and a wait for absent members explain refused writes, and have their own cure.
+  const isCause = stalled.length + awaited.length > 0
+  const urgent = isCause ? [] : concerns.filter(({ level }) => level === 'bad')
+  const findings = [...new Set([...urgent, ...(verdict.level === 'ok' ? [] : [verdict]), ...concerns, verdict])]
+  const [headline, ...others] = findings
+  return {
+    ...verdict,
+    ...headline,
+    update: members.some(({ volume }) => volume?.isFailing)
+      ? { mayStart: false, title: 'Do not start', reason: 'a volume is failing' }
+      : verdict.update,
+    checks: [...others.map(({ level, title }) => ({ level, text: title.slice(0, -1) })), ...verdict.checks],
+  }
+}
 
-export function verdictOf({ members, slots, copies, replicas, isSharded, stalled, awaited }: VerdictInput): Verdict {
+function shardedVerdict({ members, slots, copies, replicas, awaited }: VerdictInput): Verdict {
   const sum = (groups: readonly SlotGroup[]): number => groups.reduce((total, group) => total + group.slots, 0)
   const live = members.filter(({ state }) => state !== 'down')
   const down = members.filter(({ state }) => state === 'down').map(({ name }) => name)
@@ -40,17 +64,12 @@ export function verdictOf({ members, slots, copies, replicas, isSharded, stalled
   const bare = hasReplicas ? slots.filter((group) => group.primary !== null && group.replicas.length === 0) : []
   const uncopied = sum(bare)
   const facts = { total, unserved, uncopied, lost: keysOf(bare, members), down, unready, live, hasReplicas, copies }
-  const summary = stalled.length > 0 ? stalledSummary(stalled) : summaryOf(facts, awaited)
+  const summary = summaryOf(facts, awaited)
   return {
-    ...(summary.level === 'ok' && isSharded ? { ...summary, ...unevenFill(live) } : summary),
+    ...(summary.level === 'ok' ? { ...summary, ...unevenFill(live) } : summary),
     checks: [
       check(unserved === 0, 'bad', `${(total - unserved).toLocaleString('en-US')} of ${countOf(total, 'slot')} served`),
-      check(
-        down.length === 0,
-        'bad',
-        `${live.length - unready.length} of ${countOf(members.length, 'member')} ready`,
-        unready.length > 0,
-      ),
+      readyCheck(members),
       ...(hasReplicas
         ? [
             check(
@@ -62,6 +81,12 @@ export function verdictOf({ members, slots, copies, replicas, isSharded, stalled
         : []),
     ],
   }
+}
+
+function readyCheck(members: readonly ShownMember[]): Verdict['checks'][number] {
+  const ready = members.filter(({ state }) => state === 'ready').length
+  const isAnyDown = members.some(({ state }) => state === 'down')
+  return check(!isAnyDown, 'bad', `${ready} of ${countOf(members.length, 'member')} ready`, ready < members.length)
 }
 
 interface Facts {
@@ -108,9 +133,7 @@ function summaryOf(facts: Facts, awaited: readonly string[]): Summary {
   const no = (reason: string): Verdict['update'] => ({ mayStart: false, title: 'Do not start', reason })
   if (unserved > 0 && awaited.length > 0) {
     const title = `${percentOf(unserved, total)} of the keys wait for ${listOf(awaited)}.`
-    const text =
-      'An absent member may have their latest writes. Start it, or give these writes up with CLUSTER FAILOVER TAKEOVER.'
-    return { level: 'bad', title, text, update: no('keys are not served') }
+    return { level: 'bad', title, text: TAKEOVER_TEXT, update: no('keys are not served') }
   }
   if (unserved === total) {
     const text =

@@ -27,7 +27,7 @@ export function registerMissMetrics(
   )
   metrics.gauge(
     'jackdaw_projected_miss_ratio',
-    'Share of the recent reads executed by this member that would miss with this multiple of its memory: 1 (measured), 1.5, 2 or 4. Absent while too little is known.',
+    'Share of the recent reads executed by this member that would miss with this multiple of its memory: 1 (measured), 1.5, 2 or 4. Absent with noeviction, and while too little is known.',
     () => {
       const advice = memoryAdviceOf([projection()])
       const sizes = advice === null ? [] : [{ factor: 1, missRatio: advice.missRatio }, ...advice.sizes]
@@ -78,7 +78,7 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
   )
   gauge(
     'memory_limit_bytes',
-    'Memory limit of the store. Above it, entries are evicted.',
+    'Memory limit of the store. At the limit, entries are evicted or writes are refused.',
     ({ store }) => store.maxBytes,
   )
   counter(

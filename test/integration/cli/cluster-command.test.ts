@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { clusterReport } from '../../../src/cache/topology/cluster-report.ts'
 import type { ClusterSnapshot } from '../../../src/cache/topology/topology.ts'
-import { SLOT_COUNT } from '../../../src/model/slot.ts'
+import { SLOT_COUNT, setUnshardedDatabases } from '../../../src/model/slot.ts'
 import { bulk, ScriptedServer } from '../../client/scripted-server.ts'
 import { clusterMember, memberFigures } from '../../support/fake-topology.ts'
 import { type Ended, jackdaw } from './command-line.ts'
@@ -127,6 +127,25 @@ test('explain prints why a key is gone, and has exit code 1 then', async () => {
     ],
   )
   await server.close()
+})
+
+test('without sharded databases, roles replace the slots, and empty slots do not count', async () => {
+  const copies = [
+    { name: 'a', complete: true },
+    { name: 'c', complete: false },
+  ]
+  const ranges = [
+    { from: 0, to: 0, owner: 'b', minorityTerm: false, copies },
+    { from: 1, to: SLOT_COUNT - 1, owner: null, minorityTerm: false, copies: [] },
+  ]
+  const members = [...'abcd'].map((name) => clusterMember(name))
+  setUnshardedDatabases(0xffff)
+  const { code, stdout, stderr } = await ask({ version: 1, members, ranges }, []).finally(() =>
+    setUnshardedDatabases(0),
+  )
+  assert.equal(stdout.match(/(?<=^\w+ +)\w+/gm), ['role', 'replica', 'primary', 'out_of_sync', 'none'])
+  assert.not.match(stdout, /slots|16384/)
+  assert.equal([code, stderr], [0, 'seen by a: primary b, 1 replica in sync\n'])
 })
 
 test.run()

@@ -6,7 +6,7 @@ import { FIGURES, type Sample, STEP_MS } from '../../../src/observability/overvi
 
 const test = suite('forwarding')
 
-const NOW = { nowMs: 100 * STEP_MS, members: 3, replicas: 1, maxStaleMs: 0 }
+const NOW = { nowMs: 100 * STEP_MS, members: 3, replicas: 1, maxStaleMs: 0, isSharded: true, primaryService: null }
 
 function sample(step: number, figures: Partial<Record<(typeof FIGURES)[number], number>>): Sample {
   return [step, ...FIGURES.map((name) => figures[name] ?? 0)]
@@ -25,6 +25,8 @@ test('the hint names the next option that would help', () => {
   assert.match(hint({}), 'set maxStaleMs')
   assert.match(hint({ maxStaleMs: 1000 }), 'replicas=all')
   assert.match(hint({ maxStaleMs: 1000, replicas: 2 }), 'Writes need the primary')
+  assert.match(hint({ isSharded: false }), /CPU. Connect clients to the primary.$/)
+  assert.match(hint({ isSharded: false, primaryService: 'jobs-primary' }), 'the Service jobs-primary')
 })
 
 test.run()

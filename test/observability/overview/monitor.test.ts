@@ -3,21 +3,23 @@
 import '../../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { clusterReport } from '../../../src/cache/topology/cluster-report.ts'
 import { NO_MISSES } from '../../../src/model/removal-reason.ts'
-import { SLOT_COUNT } from '../../../src/model/slot.ts'
+import { SLOT_COUNT, UNSHARDED_SLOT } from '../../../src/model/slot.ts'
 import type { Node } from '../../../src/node/node.ts'
 import { CopyProgress } from '../../../src/observability/overview/copy-progress.ts'
 import type { Counters } from '../../../src/observability/overview/history.ts'
-import { Monitor } from '../../../src/observability/overview/index.ts'
+import { Monitor, type MonitorParts } from '../../../src/observability/overview/index.ts'
 import type { Overview } from '../../../src/observability/overview/overview-types.ts'
 import { type Cluster, cluster } from '../../support/cluster.ts'
+import { memberFigures } from '../../support/fake-topology.ts'
 import { getOf, setOf } from '../../support/operations.ts'
 
 const test = suite('monitoring: monitor')
 
 const BOUNDS = [0.001, 0.01]
 
-function monitorOf(members: Cluster, name: string): Monitor {
+function monitorOf(members: Cluster, name: string, parts: Partial<MonitorParts> = {}): Monitor {
   const { node, clock } = members.instance(name)
   const monitor = new Monitor({
     clock,
@@ -31,7 +33,11 @@ function monitorOf(members: Cluster, name: string): Monitor {
     profile: 'cache',
     isSharded: true,
     bounds: BOUNDS,
-    refusals: { unexpected: 2 },
+    refusals: { unexpected: 2, recentCauses: [] },
+    protectedShare: () => node.store.protectedShare,
+    isPrimary: () => node.isPrimary(UNSHARDED_SLOT),
+    primaryService: null,
+    layout: () => ({ pods: [], wantedPods: 3, needsMajority: false, needsReplica: false }),
     projection: () => node.store.projection(node.cache.nowMs),
     resizeCommand: () => '',
     stalled: () => node.stalledMembers,
@@ -41,6 +47,7 @@ function monitorOf(members: Cluster, name: string): Monitor {
       const { failedOverTotal, movedTotal, slotsLostTotal } = node.stats().replication
       return { failedOver: failedOverTotal, transferred: movedTotal, lost: slotsLostTotal }
     },
+    ...parts,
   })
   monitor.start()
   return monitor
@@ -199,6 +206,65 @@ test('the verdict names a member that gets no data through, until it is back', (
   assert.is(titleAfter(60_000), 'No data gets through to jackdaw-2.')
   members.network.joinAll()
   assert.is(titleAfter(30_000), 'Every key is served and has a replica.')
+  members.close()
+})
+
+test('a store shows one primary, a shared node and a failover, and no slots', () => {
+  const members = cluster({ nodes: 3, seed: 5, replicas: 2, node: { unshardedDatabases: 0xffff, partition: 'refuse' } })
+  members.startAll()
+  members.untilReady()
+  const names = [...members.instances.keys()]
+  const pods = names.map((name, i) => ({ name, node: i === 0 ? 'east' : 'west' }))
+  const layout = () => ({ pods, wantedPods: 3, needsMajority: true, needsReplica: true })
+  const monitors = names.map((name) => monitorOf(members, name, { isSharded: false, replicas: 2, layout }))
+  const primary = names.find((name) => members.instance(name).node.isPrimary(UNSHARDED_SLOT)) ?? ''
+  const seenLater = (): Overview => {
+    const seen: Overview[] = []
+    members.clock.advance(6000)
+    monitors.find((_, i) => names[i] !== primary)?.overview(0, (overview) => seen.push(overview))
+    members.runUntil(() => seen.length > 0, 3000, 'the overview')
+    return seen[0] as Overview
+  }
+  members.instance(primary).node.cache.execute(setOf('key', 'value'), () => {})
+  const shared = seenLater()
+  assert.equal(
+    shared.members.map(({ role, keys }) => [role, keys]),
+    names.map((name) => [name === primary ? 'primary' : 'replica', 1]),
+  )
+  assert.is(shared.verdict.title, 'The loss of node west would stop writes.')
+  assert.match(shared.verdict.text, /^jackdaw-1 and jackdaw-2 run there.*DoNotSchedule/)
+
+  monitors[names.indexOf(primary)]?.close()
+  members.kill(primary, true)
+  const failed = seenLater()
+  const next = failed.members.find(({ role }) => role === 'primary')?.name
+  assert.is(failed.verdict.title, `${next} is the primary, but ${primary} is down.`)
+  assert.match(textsOf(failed), `${next} became the primary.`)
+  assert.not.match(textsOf(failed) + JSON.stringify(failed.verdict), /slot|may be lost/)
+  members.close()
+})
+
+test('a failing volume is reported as refused writes in a store, but not in a cache', () => {
+  const members = cluster({ nodes: 1, seed: 5 })
+  members.startAll()
+  members.untilReady()
+  const real = members.instance('jackdaw-0').node.cache.topology
+  const figures = memberFigures({ volume: { usedBytes: 1, capacityBytes: 9, isFailing: true } })
+  let needsMajority = false
+  const monitor = monitorOf(members, real.self, {
+    topology: {
+      self: real.self,
+      snapshot: () => real.snapshot(),
+      report: (_, done) => done(clusterReport(real.snapshot(), new Map([[real.self, figures]]), false)),
+    },
+    layout: () => ({ pods: [], wantedPods: 1, needsMajority, needsReplica: false }),
+  })
+  const titles: string[] = []
+  for (needsMajority of [true, false]) monitor.overview(0, ({ verdict }) => titles.push(verdict.title))
+  assert.equal(titles, [
+    'Writes are refused: a volume is full or failing.',
+    'Changes do not reach the volume of jackdaw-0.',
+  ])
   members.close()
 })
 

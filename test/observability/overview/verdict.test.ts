@@ -7,8 +7,8 @@ import { type VerdictInput, verdictOf } from '../../../src/observability/overvie
 const test = suite('monitoring: verdict')
 
 function member(name: string, state: ShownState = 'ready'): ShownMember {
-  const figures = { keys: 1000, requests: 0, cpu: 0, bytes: 0, maxBytes: 0, lagMs: 0 }
-  return { name, state, downMs: null, zone: '', version: '', slots: 8192, ...figures }
+  const figures = { keys: 1000, requests: 0, cpu: 0, bytes: 0, maxBytes: 0, lagMs: 0, protectedShare: 0, volume: null }
+  return { name, state, role: null, downMs: null, zone: '', version: '', slots: 8192, ...figures }
 }
 
 function group(primary: string | null, slots: number, ...replicas: readonly string[]): SlotGroup {
@@ -26,10 +26,23 @@ function summary(input: Partial<VerdictInput>): readonly unknown[] {
     isSharded: true,
     stalled: [],
     awaited: [],
+    refusedWrites: [],
+    nodeRisks: [],
     ...input,
   })
   return [level, title, update.mayStart, update.title]
 }
+
+function store(primary: Partial<ShownMember> = {}, replica: Partial<ShownMember> = {}): Partial<VerdictInput> {
+  const members: ShownMember[] = [
+    { ...member('a'), role: 'primary', ...primary },
+    { ...member('b'), role: 'replica', ...replica },
+    { ...member('c'), role: 'replica' },
+  ]
+  return { members, replicas: 2, isSharded: false }
+}
+
+const headline = (input: Partial<VerdictInput>): string => summary(input).slice(0, 2).join(': ')
 
 test('a rolling update may start only if every slot has a replica and every member is ready', () => {
   assert.equal(summary({}), ['ok', 'Every key is served and has a replica.', true, 'May start now'])
@@ -74,6 +87,8 @@ test('the number of keys at risk is that of the member with the most keys withou
     isSharded: true,
     stalled: [],
     awaited: [],
+    refusedWrites: [],
+    nodeRisks: [],
   })
   assert.match(text, 'up to 500 keys are lost')
 })
@@ -87,6 +102,8 @@ test('a member that is silent or stopping is not described as one that starts', 
     isSharded: true,
     stalled: [],
     awaited: [],
+    refusedWrites: [],
+    nodeRisks: [],
   })
   assert.equal([silent.title, silent.update.title], ['b does not respond.', 'Do not start'])
   assert.not.match(silent.text, 'Every key is served')
@@ -103,6 +120,8 @@ test('with replicas=0, no verdict claims a replica', () => {
       isSharded: true,
       stalled: [],
       awaited: [],
+      refusedWrites: [],
+      nodeRisks: [],
     })
     assert.not.match(title + text, 'has a replica', state)
   }
@@ -146,9 +165,45 @@ test('a nearly full member beside an empty one is a warning, unless no database 
   for (const input of [
     { members: filled(90, 70) },
     { members: filled(40, 1) },
-    { members: filled(90, 0), isSharded: false },
+    { ...store({ bytes: 90, maxBytes: 100 }, { bytes: 0, maxBytes: 100 }) },
   ])
     assert.is(summary(input)[0], 'ok')
+})
+
+test('a store is healthy only with a primary and two replicas in sync', () => {
+  assert.equal(summary(store()), ['ok', 'a is the primary, with 2 replicas in sync.', true, 'May start now'])
+  assert.equal(summary(store({}, { role: 'none' })), [
+    'warn',
+    'a is the primary, with 1 replica in sync.',
+    false,
+    'Do not start',
+  ])
+  assert.is(headline(store({}, { role: 'out_of_sync' })), 'warn: a is the primary, but b is not in sync yet.')
+  assert.is(headline(store({ state: 'unknown' })), 'bad: a is the primary, but it does not respond.')
+  assert.is(headline(store({ role: 'none' })), 'bad: No member is the primary.')
+})
+
+test('protected memory and volumes get a warning from 80 %, also at a replica', () => {
+  const volume = (usedShare: number, isFailing = false) => ({ volume: { usedShare, isFailing } })
+  assert.match(headline(store({ protectedShare: 0.79, ...volume(0.79) })), /^ok/)
+  assert.is(headline(store({}, { protectedShare: 0.8 })), 'warn: The usable memory of b is 80 % full.')
+  assert.is(
+    headline(store({ protectedShare: 0.9 }, { protectedShare: 0.999 })),
+    'bad: The usable memory of b is 100 % full.',
+  )
+  assert.is(headline(store({}, volume(0.8))), 'warn: The volume of b is 80 % full.')
+  assert.is(headline(store({}, volume(0.1, true))), 'warn: Changes do not reach the volume of b.')
+  assert.is(summary(store({}, volume(0.1, true)))[3], 'Do not start')
+})
+
+test('refused writes are the headline, unless all keys wait for an absent member', () => {
+  const down = store({ protectedShare: 0.9 }, { state: 'down', role: 'none' })
+  assert.is(headline(down), 'warn: a is the primary, but b is down.')
+  assert.is(headline({ ...down, refusedWrites: ['memory'] }), 'bad: Writes are refused: the memory is full.')
+  assert.is(
+    headline({ ...store({ role: 'none' }), awaited: ['a'], refusedWrites: ['members'] }),
+    'bad: All keys wait for a.',
+  )
 })
 
 test.run()

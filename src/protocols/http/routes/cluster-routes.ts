@@ -2,6 +2,7 @@
  * Cluster routes: `GET /cluster` describes the members, `POST /register` joins other members, and
  * `DELETE /register/{address}` decommissions one.
  */
+import { MEMBER_ROLES } from '../../../cache/index.ts'
 import { promised } from '../../../cache/promises.ts'
 import { CacheError } from '../../../model/errors.ts'
 import type { JsonScanner } from '../../../requests/json-scanner.ts'
@@ -111,6 +112,8 @@ const RANGES_SCHEMA: Schema = {
   items: { type: 'array', items: COUNT, minItems: 2, maxItems: 2 },
 }
 
+const ROLE_SCHEMA: Schema = { type: 'string', enum: MEMBER_ROLES, description: 'Only if no database is sharded.' }
+
 const REPORT_SCHEMA = objectOf({
   seenBy: TEXT,
   version: COUNT,
@@ -119,7 +122,10 @@ const REPORT_SCHEMA = objectOf({
   uncopiedSlots: COUNT,
   members: {
     type: 'array',
-    items: { ...MEMBER_SCHEMA, properties: { ...(MEMBER_SCHEMA['properties'] as object), ranges: RANGES_SCHEMA } },
+    items: {
+      ...MEMBER_SCHEMA,
+      properties: { ...(MEMBER_SCHEMA['properties'] as object), ranges: RANGES_SCHEMA, role: ROLE_SCHEMA },
+    },
   },
 })
 
