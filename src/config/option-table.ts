@@ -207,7 +207,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: 'cache',
     doc:
       'Defaults for a kind of use. Each option can still be set. `cache` has the defaults of this list. ' +
-      `${describeProfile('read-heavy')} ${describeProfile('store')} A single member keeps \`ack=local\`.`,
+      `${describeProfile('read-heavy')} ${describeProfile('store')} A single member outside Kubernetes keeps \`ack=local\`.`,
   },
   name: {
     type: MEMBER_NAME,

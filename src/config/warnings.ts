@@ -94,7 +94,7 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
   }
   if (options.profile === 'store' && options.ack === 'local') {
     advice.push(
-      'profile is store, but ack is local, which is the default for a single member: no replica confirms a write, so a crash can lose the last ones',
+      'profile is store, but ack is local, which is the default for a single member outside Kubernetes: no replica confirms a write, so a crash can lose the last ones',
     )
   }
   return advice

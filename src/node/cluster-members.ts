@@ -85,6 +85,10 @@ export class ClusterMembers implements Members {
     })
   }
 
+  get usesKubernetes(): boolean {
+    return this.#options.usesKubernetes
+  }
+
   memberUp(name: string, decommissioned: boolean): void {
     this.#ring.memberUp(name, decommissioned)
     this.#awaited.memberUp(name)

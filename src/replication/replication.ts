@@ -421,9 +421,9 @@ export class Replication {
     this.#primaryWrites.invalidate(rule)
   }
 
-  /** Whether any replica could acknowledge a write of the slot. */
-  hasReplica(slot: number): boolean {
-    return this.#ackWaiters.hasReplica(slot)
+  /** Whether a replica could acknowledge a write of the slot, or a store's only pod needs none. */
+  canAcknowledge(slot: number): boolean {
+    return this.#ackWaiters.canAcknowledge(slot)
   }
 
   /**

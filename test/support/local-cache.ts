@@ -24,7 +24,7 @@ export interface LocalCacheOptions {
   /** Simulates replicas that acknowledge writes. Default: no replicas. */
   readonly confirm?: SlotOwnership['waitForAck']
   /** Which slots have replicas. Default: all, if `confirm` is set. */
-  readonly confirmable?: SlotOwnership['hasReplica']
+  readonly confirmable?: SlotOwnership['canAcknowledge']
   /** Simulates a replica that never catches up. */
   readonly congested?: boolean
   /** Simulates a full replica. */
@@ -96,7 +96,7 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
         hybrid.observe(rule)
         if (store.invalidate(rule, hybrid.physicalMs())) changes.reportInvalidation(rule)
       },
-      hasReplica: options.confirmable ?? (() => options.confirm !== undefined),
+      canAcknowledge: options.confirmable ?? (() => options.confirm !== undefined),
       waitForAck: options.confirm ?? ((_slot, _all, _timeoutMs, done) => done(false)),
       writeNoOp: () => {},
       replicaSpans: (_slots, _wanted, _ageMs, _timeoutMs, done) => done([]),

@@ -1,13 +1,21 @@
 {{/* What follows from the profile and the values that override it. `npm run render` copies profiles.json from the server. */}}
 
+{{/*
+Not empty if the same options serve one pod and three, because the only pod confirms its own writes.
+A scale-down then does not restart the pod that stays.
+*/}}
+{{- define "jackdaw.confirmsAlone" -}}
+{{- $refuses := ne (toString (.Values.options).partition) "serve" -}}
+{{- if and (eq .Values.profile "store") (eq .Values.discovery "kubernetes") $refuses (ne (toString .Values.copies) "1") -}}true{{- end -}}
+{{- end -}}
+
 {{/* The options that the chart passes to the server, in addition to the profile. */}}
 {{- define "jackdaw.givenOptions" -}}
 {{- $options := deepCopy (.Values.options | default dict) -}}
 {{- with .Values.copies -}}
 {{- $_ := eq (toString .) "all" | ternary "all" (sub (int .) 1) | set $options "replicas" -}}
 {{- end -}}
-{{- /* The server cannot tell a single pod from one whose peers are absent. */ -}}
-{{- if and (eq .Values.profile "store") (eq (include "jackdaw.wantedPods" .) "1") (not $options.ack) -}}
+{{- if and (eq .Values.profile "store") (eq (include "jackdaw.wantedPods" .) "1") (not $options.ack) (not (include "jackdaw.confirmsAlone" .)) -}}
 {{- $_ := set $options "ack" "local" -}}
 {{- end -}}
 {{- toYaml $options -}}

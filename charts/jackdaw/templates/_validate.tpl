@@ -63,7 +63,7 @@ options, and the Kubernetes API the objects.
 {{- fail "the profile store cannot run with two pods, because writes fail whenever one of them is away: use at least three pods, or exactly one" -}}
 {{- end -}}
 {{- $ack := include "jackdaw.option" (list . "ack") | default "local" -}}
-{{- if and (ne $ack "local") (or (eq (include "jackdaw.copies" .) "1") (eq $pods 1)) -}}
+{{- if and (ne $ack "local") (or (eq (include "jackdaw.copies" .) "1") (eq $pods 1)) (not (include "jackdaw.confirmsAlone" .)) -}}
 {{- fail (printf "options.ack is %s, but an entry has no replica, so every write would fail: set at least 3 pods and 2 copies" $ack) -}}
 {{- end -}}
 {{- end -}}

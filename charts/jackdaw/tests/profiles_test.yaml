@@ -24,11 +24,22 @@ tests:
       - { template: templates/service-primary.yaml, hasDocuments: { count: 0 } }
       - { template: templates/statefulset.yaml, notExists: { path: spec.volumeClaimTemplates } }
       - { template: templates/statefulset.yaml, contains: { path: *env, content: { name: JACKDAW_REPLICAS, value: "1" } } }
-  - it: runs a store of one pod with ack=local, and says so
+  - it: gives one pod the options of three, so that a scale-down does not restart it
     set: { replicaCount: 1 }
     asserts:
+      - { template: templates/statefulset.yaml, notContains: { path: *env, content: { name: JACKDAW_ACK }, any: true } }
+      - { template: templates/NOTES.txt, matchRegexRaw: { pattern: "interrupts the service. No replica confirms" } }
+  - it: runs one pod with ack=local if it cannot ask Kubernetes, and says so
+    set: { replicaCount: 1, discovery: dns }
+    asserts: &local
       - { template: templates/statefulset.yaml, contains: { path: *env, content: { name: JACKDAW_ACK, value: local } } }
-      - { template: templates/NOTES.txt, matchRegexRaw: { pattern: "interrupts the service. The store has ack=local" } }
+      - { template: templates/NOTES.txt, matchRegexRaw: { pattern: "would keep ack=local" } }
+  - it: runs one pod with ack=local if it has no voters
+    set: { replicaCount: 1, options.partition: serve }
+    asserts: *local
+  - it: runs one pod with ack=local if further pods would be no replicas
+    set: { replicaCount: 1, copies: 1 }
+    asserts: *local
   - it: refuses a store of two pods
     template: templates/statefulset.yaml
     set: { replicaCount: 2 }

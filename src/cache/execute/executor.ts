@@ -79,7 +79,7 @@ export class Executor {
    */
   #lease(operation: Operation, slot: number, confirmMs: number, done: Done<Outcome>): number {
     const outcome = this.#operations.run(operation, slot)
-    if (!outcome.written || !this.#ownership.hasReplica(slot)) {
+    if (!outcome.written || !this.#ownership.canAcknowledge(slot)) {
       reportOutcome(outcome, done)
       return 0
     }
@@ -140,7 +140,7 @@ export class Executor {
     const logged = this.#disk.unlessDropped(diskChanges, done)
     const finished = this.#disk.changes > diskChanges ? this.#disk.join(confirmMs, logged) : logged
     if (ack === AckMode.Local) finished(null)
-    else if (!this.#ownership.acceptsWrites(slot) || !this.#ownership.hasReplica(slot)) finished(notConfirmed())
+    else if (!this.#ownership.acceptsWrites(slot) || !this.#ownership.canAcknowledge(slot)) finished(notConfirmed())
     else this.#confirm(slot, ack, true, confirmMs, finished)
   }
 
@@ -158,7 +158,7 @@ export class Executor {
     timing: Timing | null,
     done: Finished,
   ): void {
-    if (ack !== AckMode.Local && !this.#ownership.hasReplica(slot)) {
+    if (ack !== AckMode.Local && !this.#ownership.canAcknowledge(slot)) {
       done(noReplicas())
       return
     }

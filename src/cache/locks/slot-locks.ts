@@ -119,7 +119,7 @@ export class SlotLocks {
   #lockNow(request: LockRequest): void {
     const { id, slots, respond } = request
     const { ownership } = this.#context
-    if (request.ack !== AckMode.Local && [...slots].some((slot) => !ownership.hasReplica(slot))) {
+    if (request.ack !== AckMode.Local && [...slots].some((slot) => !ownership.canAcknowledge(slot))) {
       respond(new CacheError('NO_REPLICAS', 'no replica of a key can be reached: nothing was written'))
       return
     }

@@ -15,6 +15,8 @@ import type { SlotTable } from './slot-table.ts'
 
 /** The state of the other members, as replication needs it. `ClusterMembers` implements this. */
 export interface Members {
+  /** Whether discovery uses Kubernetes, and so knows every member that should exist. */
+  readonly usesKubernetes: boolean
   /**
    * Whether the process with this member name and generation has ended. A process that gossip does
    * not know counts as running at first, and as ended after `UNKNOWN_PROCESS_MS`.

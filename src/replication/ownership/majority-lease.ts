@@ -128,6 +128,11 @@ export class MajorityLease {
     return quorumUntilMs(this.#voters, votes) > clock.now()
   }
 
+  /** Whether the electorate contains only this member. Always false in a cache. O(1). */
+  get isOnlyVoter(): boolean {
+    return this.#voters?.isLoaded === true && this.#voters.byName.size === 1
+  }
+
   primariesChanged(): void {
     if (this.#isNeeded) this.#renewSoon()
   }

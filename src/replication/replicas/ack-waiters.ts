@@ -9,7 +9,7 @@
  * In a failover, a complete copy is preferred over a partial one, so a write that only a partial
  * copy has would be lost. Therefore, while a slot has a responsive in-sync replica, such a replica
  * must acknowledge each write. A store also waits until the in-sync set of the slot allows the
- * confirmation (`in-sync-sets.ts`).
+ * confirmation (`in-sync-sets.ts`). The only pod of a store waits for nothing but that set.
  *
  * Consecutive writes to a slot that travel in the same messages share one wait.
  */
@@ -39,11 +39,13 @@ interface Stream extends Pick<ReplicationSender, 'writtenSequence' | 'isLeaving'
   readonly state: ReplicaState
 }
 
+type Sets = Pick<InSyncSets, 'confirms' | 'confirmsAlone' | 'isOnlyPod' | 'listeners' | 'reviewSoon'>
+
 export class AckWaiters {
   readonly #clock: Clock
   readonly #replicas: Pick<Replicas, 'of'>
   readonly #table: Pick<SlotTable, 'isPrimary' | 'knownTerm'>
-  readonly #sets: Pick<InSyncSets, 'confirms' | 'listeners'>
+  readonly #sets: Sets
   /** The latest wait, until it ends. */
   #latest: Wait | null = null
 
@@ -51,7 +53,7 @@ export class AckWaiters {
     clock: Clock,
     replicas: Pick<Replicas, 'of'>,
     table: Pick<SlotTable, 'isPrimary' | 'knownTerm'>,
-    sets: Pick<InSyncSets, 'confirms' | 'listeners'>,
+    sets: Sets,
   ) {
     this.#sets = sets
     this.#clock = clock
@@ -59,8 +61,9 @@ export class AckWaiters {
     this.#table = table
   }
 
-  /** Whether any replica could acknowledge a write of this slot. */
-  hasReplica(slot: number): boolean {
+  /** Whether a replica could acknowledge a write of the slot, or a store's only pod needs none. */
+  canAcknowledge(slot: number): boolean {
+    if (this.#sets.isOnlyPod) return true
     return this.#replicas
       .of(slot)
       .some((sender) => !sender.isLeaving && sender.isReachable && sender.state(slot) !== ReplicaState.NotReplicated)
@@ -72,6 +75,10 @@ export class AckWaiters {
    * or with false as soon as success is impossible or `timeoutMs` has passed.
    */
   waitForAck(slot: number, all: boolean, timeoutMs: number, done: (confirmed: boolean) => void): void {
+    if (this.#sets.confirmsAlone(slot, this.#table.knownTerm(slot))) {
+      done(true)
+      return
+    }
     const deadlineMs = this.#clock.cachedNow() + timeoutMs
     const latest = this.#latest
     if (
@@ -130,11 +137,14 @@ export class AckWaiters {
       const inSync: string[] = []
       for (const one of held)
         if (complete.includes(one) || one.state(slot) === ReplicaState.InSync) inSync.push(one.peer.name)
-      if (this.#sets.confirms(slot, term, inSync)) finish(true)
+      if (isHeld ? this.#sets.confirms(slot, term, inSync) : this.#sets.confirmsAlone(slot, term)) finish(true)
       else if (!over) this.#sets.listeners.add(confirm)
     }
     const timer = this.#clock.after(timeoutMs, () => finish(false))
-    if (open.size === 0) finish(false)
+    if (this.#sets.isOnlyPod) {
+      this.#sets.listeners.add(confirm)
+      this.#sets.reviewSoon()
+    } else if (open.size === 0) finish(false)
     // The other replicas are asked too. After a transfer, the set lists the leaving old primary.
     for (const sender of [...this.#replicas.of(slot)]) {
       const cancel = sender.onAcknowledged(slot, (arrival) => {

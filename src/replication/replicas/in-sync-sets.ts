@@ -12,6 +12,9 @@
  *
  * A member stores no set of a history that a ballot has ended (`ownership/failover.ts`). So either
  * the failover sees the new set, or the set gets no quorum. A planned transfer keeps the set.
+ *
+ * A set also records the number of voters. If that is one, the only pod of a store confirms its own
+ * writes. Absent members remain voters (`node/voter-list.ts`), so no failure leads to such a set.
  */
 import { CallKind } from '../../generated/peer.ts'
 import { coalesced } from '../../lib/clock.ts'
@@ -48,9 +51,11 @@ const NONE: readonly InSyncSet[] = []
 export class InSyncSets {
   /** Functions to call whenever sets or their replicas may have changed. */
   readonly listeners = new Set<() => void>()
+  /** Calls `review` at the end of this turn. */
+  readonly reviewSoon: () => void
   readonly #context: Context
   readonly #replicas: Replicas
-  readonly #lease: Pick<MajorityLease, 'isQuorum'>
+  readonly #lease: Pick<MajorityLease, 'isQuorum' | 'isOnlyVoter'>
   readonly #recorded = new Array<InSyncSet | null>(SLOT_COUNT).fill(null)
   readonly #since = new Array<Since>(SLOT_COUNT).fill('running')
   /** By slot: the sets that this member has proposed since the recorded one, oldest first. */
@@ -61,10 +66,11 @@ export class InSyncSets {
   readonly #advanceSoon: () => void
   #closed = false
 
-  constructor(context: Context, replicas: Replicas, lease: Pick<MajorityLease, 'isQuorum'>) {
+  constructor(context: Context, replicas: Replicas, lease: Pick<MajorityLease, 'isQuorum' | 'isOnlyVoter'>) {
     this.#context = context
     this.#replicas = replicas
     this.#lease = lease
+    this.reviewSoon = coalesced(context.clock, 'soon', () => this.review())
     this.#advanceSoon = coalesced(context.clock, 'soon', () => this.#advance())
     context.calls.handle(CallKind.RECORD_IN_SYNC, (_from, body, respond) =>
       respond?.(encodeSlotSet(this.#receive(decodeInSyncSets(body)))),
@@ -93,6 +99,23 @@ export class InSyncSets {
     const set = this.of(slot)
     if (set === null || !sameHistory(set.term, term) || !mayConfirm(set, replicas)) return false
     return this.#proposals(slot).every((proposal) => mayConfirm(proposal, replicas))
+  }
+
+  /**
+   * Whether this member is the only voter of a store on Kubernetes. No other kind of discovery can
+   * tell a single member from one whose peers are absent.
+   */
+  get isOnlyPod(): boolean {
+    return this.#lease.isOnlyVoter && this.#context.members.usesKubernetes
+  }
+
+  /** Whether the writes under `term` may be confirmed without a replica. O(1). */
+  confirmsAlone(slot: number, term: Term): boolean {
+    if (!this.isOnlyPod || this.#proposals(slot) !== NONE) return false
+    // A new store records no set before its first entry, so the request has written nothing.
+    if (!term.hasQuorum && this.#context.store.highestStamp.ms === 0) return true
+    const set = this.of(slot)
+    return set?.voters === 1 && set.members.length === 1 && sameHistory(set.term, term)
   }
 
   /** Whether a failover may count on the copy of this member, so that it must not be deleted. */

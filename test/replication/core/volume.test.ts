@@ -29,7 +29,10 @@ async function start(clock: FakeClock, disk: FakeDisk, partition: 'serve' | 'ref
   const [{ store }, table, calls] = [process, newTable(), new FakeNetwork(clock).join(peer('me'))]
   const context = contextOf({ self: () => peer('me'), clock, calls, store, table, view: () => view, partition })
   const streams = new SlotStreams(context)
-  const sets = new InSyncSets(context, new Replicas(context, new Evictions(context)), { isQuorum: () => true })
+  const sets = new InSyncSets(context, new Replicas(context, new Evictions(context)), {
+    isQuorum: () => true,
+    isOnlyVoter: false,
+  })
   const volume = new Volume(context, streams, sets)
   volume.restore()
   const afterPowerCut = () => {

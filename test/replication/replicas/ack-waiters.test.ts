@@ -179,7 +179,7 @@ test('a write of this turn that has not been sent yet is waited for', () => {
 test('a hinted-handoff replica, which receives every write but is not in sync, confirms too', () => {
   const primary = new Primary(1)
   primary.replicas[0]?.is(ReplicaState.Streaming)
-  assert.ok(primary.ackWaiters.hasReplica(SLOT))
+  assert.ok(primary.ackWaiters.canAcknowledge(SLOT))
   primary.write()
   const one = primary.await(false)
   const all = primary.await(true)
@@ -233,31 +233,31 @@ test('a replica that has voted for a failover confirms nothing for a while', () 
   assert.equal(results, [true])
 })
 
-test('hasReplica is true while a replica of the slot is reachable', () => {
+test('canAcknowledge is true while a replica of the slot is reachable', () => {
   const primary = new Primary(2)
   const [first, second] = primary.replicas as [Replica, Replica]
-  assert.ok(primary.ackWaiters.hasReplica(SLOT))
-  assert.not(primary.ackWaiters.hasReplica(OTHER_SLOT))
+  assert.ok(primary.ackWaiters.canAcknowledge(SLOT))
+  assert.not(primary.ackWaiters.canAcknowledge(OTHER_SLOT))
   first.disconnect()
-  assert.ok(primary.ackWaiters.hasReplica(SLOT))
+  assert.ok(primary.ackWaiters.canAcknowledge(SLOT))
   second.disconnect()
-  assert.not(primary.ackWaiters.hasReplica(SLOT))
+  assert.not(primary.ackWaiters.canAcknowledge(SLOT))
   first.connect()
-  assert.not(primary.ackWaiters.hasReplica(SLOT), 'the replica has not reported its position yet')
+  assert.not(primary.ackWaiters.canAcknowledge(SLOT), 'the replica has not reported its position yet')
   primary.clock.advance(10)
-  assert.ok(primary.ackWaiters.hasReplica(SLOT))
+  assert.ok(primary.ackWaiters.canAcknowledge(SLOT))
   first.is(ReplicaState.NotReplicated)
-  assert.not(primary.ackWaiters.hasReplica(SLOT))
+  assert.not(primary.ackWaiters.canAcknowledge(SLOT))
 })
 
-test('hasReplica is true for a new member whose stream is being opened, but not for long', () => {
+test('canAcknowledge is true for a new member whose stream is being opened, but not for long', () => {
   const primary = new Primary(0)
   const replica = primary.replica('new')
   replica.disconnect()
   primary.replicas = [replica]
-  assert.ok(primary.ackWaiters.hasReplica(SLOT))
+  assert.ok(primary.ackWaiters.canAcknowledge(SLOT))
   primary.clock.advance(SILENT_MS)
-  assert.not(primary.ackWaiters.hasReplica(SLOT))
+  assert.not(primary.ackWaiters.canAcknowledge(SLOT))
 })
 
 test('a replica that is leaving admits no write, and confirms one only if there is no other replica', () => {
@@ -271,7 +271,7 @@ test('a replica that is leaving admits no write, and confirms one only if there 
   const alone = primary.await(false)
   primary.clock.advance(10)
   assert.equal([both.results, alone.results], [[], [true]])
-  assert.not(primary.ackWaiters.hasReplica(SLOT))
+  assert.not(primary.ackWaiters.canAcknowledge(SLOT))
 })
 
 test('without a replica, nothing is confirmed', () => {
@@ -397,7 +397,7 @@ test('the write that overflows the backlog is not confirmed', () => {
   assert.is(replica.sender.backlogBytes, 0)
   assert.equal(primary.await(false).results, [false])
   assert.equal(primary.await(true).results, [false])
-  assert.not(primary.ackWaiters.hasReplica(SLOT))
+  assert.not(primary.ackWaiters.canAcknowledge(SLOT))
 })
 
 test('waiters for a silent replica are removed at their timeout', () => {

@@ -585,6 +585,18 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'full-store.test.ts',
     test: 'a full store loses no key in a stop after it was given more copies than fit',
   },
+  'alone-without-record': {
+    consequence: 'the only pod of a store confirms a write before it has recorded that no other copy counts',
+    rewrites: [
+      {
+        file: 'replication/replicas/in-sync-sets.ts',
+        find: 'set?.voters === 1 && set.members.length === 1 && sameHistory(set.term, term)',
+        replace: 'true',
+      },
+    ],
+    file: 'one-pod.test.ts',
+    test: 'the first write of a new store is confirmed only when its electorate is recorded',
+  },
   'death-not-confirmed': {
     consequence: 'a minority takes the pods of the majority out of the Service',
     rewrites: [{ file: 'node/service-label.ts', find: 'if (isConfirmed && this', replace: 'if (this' }],
