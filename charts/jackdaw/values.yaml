@@ -32,6 +32,10 @@ workloadAnnotations: {}
 # -- Number of pods. With a single pod, each update interrupts the service.
 replicaCount: 3
 
+# -- Lets the profile `store` have more than three pods, or autoscaling. Further pods add no capacity,
+# and while some are pending, one failure can stop all writes.
+allowStoreScaling: false
+
 # -- Number of pods that store each entry: its primary and its replicas, 1 to 6. With 1, the entries of a
 # crashed pod are lost. `all` keeps a copy on every pod: with `options.maxStaleMs`, each pod then
 # answers all reads itself. Empty: as the profile says.

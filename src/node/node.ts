@@ -61,10 +61,10 @@ import { ClusterMembers, type ClusterMembersOptions } from './cluster-members.ts
 import { FeatureLevel } from './feature-level.ts'
 import { NodeClusterInfo } from './node-cluster-info.ts'
 import { GIVE_UP_MS, TOMBSTONE_MS, TRANSFER_CHECK_MS } from './options.ts'
-import { PairWarning } from './pair-warning.ts'
 import { PathCheck } from './path-check.ts'
 import { PeerReachability } from './peer-reachability.ts'
 import { ServiceLabel } from './service-label.ts'
+import { SizeWarnings } from './size-warnings.ts'
 
 export interface NodeOptions extends ClusterMembersOptions {
   /** The id of this cluster. Streams from members of other clusters are rejected. */
@@ -167,7 +167,7 @@ export class Node {
   readonly #cache: ClusterCache
   readonly #clusterInfo: NodeClusterInfo
   readonly #members: ClusterMembers
-  readonly #pairWarning: PairWarning
+  readonly #sizeWarnings: SizeWarnings
   #evictionPolicy: EvictionPolicy
   #leaving = false
   #decommissioned = false
@@ -197,7 +197,7 @@ export class Node {
     this.#membership = this.#makeMembership()
     const members = new ClusterMembers(options, clock, this.#membership, () => this.#store.log !== null)
     this.#members = members
-    this.#pairWarning = new PairWarning(members, logger)
+    this.#sizeWarnings = new SizeWarnings(members, logger)
     const history = new TimeHistory(RULE_MS)
     this.#clockSync = new ClockSync({
       clock,
@@ -779,7 +779,7 @@ export class Node {
     this.#checkTimer = this.#clock.after(untilNext(this.#clock, 1000), () => this.#checkView())
     if (this.#members.isViewOutdated()) this.#refreshView()
     else this.#serviceLabel.review()
-    if (this.#options.partition === 'refuse') this.#pairWarning.check(this.#clock.now())
+    if (this.#options.partition === 'refuse') this.#sizeWarnings.check(this.#clock.now())
   }
 }
 

@@ -86,7 +86,7 @@ export const CLOCK_CHECK_MS = 1_000
 // Warnings
 
 /**
- * With `partition=refuse`, a cluster that has had two members for this time causes a warning.
+ * With `partition=refuse`, a cluster that has had a risky size for this time causes a warning.
  * Lower: a cluster that is only starting or scaling causes it too.
  */
-export const PAIR_WARNING_MS = 60_000
+export const SIZE_WARNING_MS = 60_000

@@ -55,7 +55,7 @@ export const NOT_QUICK = [
   'test/discovery/dns-node.test.ts',
   'test/formats/directories.test.ts',
   'test/launcher/launch.test.ts',
-  'test/node/pair-warning.test.ts',
+  'test/node/size-warnings.test.ts',
   'test/persistence/disk-log.test.ts',
   'test/persistence/faults.test.ts',
   'test/persistence/recovery.test.ts',

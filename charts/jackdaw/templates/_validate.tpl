@@ -60,7 +60,15 @@ options, and the Kubernetes API the objects.
 {{- end -}}
 {{- $pods := include "jackdaw.wantedPods" . | int -}}
 {{- if and (eq .Values.profile "store") (or (eq $pods 2) (and (eq $pods 1) .Values.autoscaling.enabled)) -}}
-{{- fail "the profile store cannot run with two pods, because writes fail whenever one of them is away: use at least three pods, or exactly one" -}}
+{{- fail "the profile store cannot run with two pods, because writes fail whenever one of them is away: use three pods, or one" -}}
+{{- end -}}
+{{- if and (eq .Values.profile "store") (not .Values.allowStoreScaling) -}}
+{{- $why := "more than three pods add no capacity to the profile store, and while some are pending, one failure can stop all writes" -}}
+{{- if .Values.autoscaling.enabled -}}
+{{- fail (printf "autoscaling.enabled is true, but %s: turn it off, or set allowStoreScaling=true to accept that" $why) -}}
+{{- else if gt $pods 3 -}}
+{{- fail (printf "replicaCount is %d, but %s: use three pods with more memory, or set allowStoreScaling=true to accept that" $pods $why) -}}
+{{- end -}}
 {{- end -}}
 {{- $ack := include "jackdaw.option" (list . "ack") | default "local" -}}
 {{- if and (ne $ack "local") (or (eq (include "jackdaw.copies" .) "1") (eq $pods 1)) (not (include "jackdaw.confirmsAlone" .)) -}}

@@ -45,9 +45,24 @@ tests:
     set: { replicaCount: 2 }
     asserts:
       - failedTemplate: { errorPattern: cannot run with two pods }
+  - it: refuses a store of four pods, and names the override
+    template: templates/statefulset.yaml
+    set: { replicaCount: 4 }
+    asserts:
+      - failedTemplate: { errorPattern: "^replicaCount is 4.*allowStoreScaling=true" }
+  - it: refuses autoscaling for a store, and names the override
+    template: templates/statefulset.yaml
+    set: { autoscaling.enabled: true }
+    asserts:
+      - failedTemplate: { errorPattern: "^autoscaling.enabled is true.*allowStoreScaling=true" }
+  - it: allows autoscaling with the override
+    template: templates/statefulset.yaml
+    set: { autoscaling.enabled: true, allowStoreScaling: true }
+    asserts:
+      - hasDocuments: { count: 1 }
   - it: shows the capacity of a store, which is that of one pod
     template: templates/NOTES.txt
-    set: { replicaCount: 5 }
+    set: { replicaCount: 5, allowStoreScaling: true }
     asserts:
       - matchRegexRaw: { pattern: "3 copies of each entry.\nProfile: store. Capacity: about 372 MiB" }
   - it: refuses a volume that is too small for the memory
