@@ -184,6 +184,10 @@ export class ClusterMembers implements Members {
     return Math.min(this.#options.replicas, ...others.map(({ meta }) => meta.replicas))
   }
 
+  canFormQuorum(): boolean {
+    return this.#voters.canFormQuorum(this.#clock.now())
+  }
+
   forgetSilentMajority(): void {
     this.#voters.forgetSilentMajority()
   }

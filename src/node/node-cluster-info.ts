@@ -8,6 +8,7 @@ import type { ClusterInfo, ClusterMember, CopyInfo, JoinResult, Removal, Replica
 import { type HostAndPort, isLoopback, parseAddress } from '../lib/address.ts'
 import type { Member, Swim } from '../membership/index.ts'
 import { NO_PORTS, type ProtocolPorts } from '../model/client-ports.ts'
+import type { CacheError } from '../model/errors.ts'
 import { isLive } from '../model/member-state.ts'
 import type { Replication } from '../replication/index.ts'
 import type { Address } from '../transport/transport.ts'
@@ -143,7 +144,7 @@ export class NodeClusterInfo implements ClusterInfo {
     return true
   }
 
-  forceFailover(): number {
+  forceFailover(): number | CacheError {
     return this.#parts.replication.forceFailover()
   }
 

@@ -77,8 +77,31 @@ export class VoterList {
   }
 
   list(nowMs: number): ListedVoters {
+    const mayRun = this.#update(nowMs)
+    for (const name of this.#silent?.names ?? []) mayRun.set(name, true)
+    return { mayRun, isLoaded: this.#snapshot.isLoaded }
+  }
+
+  /** Whether the live members would be a quorum after `forgetSilentMajority`. */
+  canFormQuorum(nowMs: number): boolean {
+    const { membership } = this.#parts
+    const mayRun = this.#update(nowMs)
+    const absent = [...mayRun.keys()].filter((name) => {
+      const member = membership.member(name)
+      return name !== membership.self().name && (member === undefined || !isLive(member))
+    })
+    return 2 * absent.length < mayRun.size || !absent.some((name) => mayRun.get(name))
+  }
+
+  forgetSilentMajority(): void {
+    for (const name of this.#silent?.names ?? []) if (!this.#met.has(name)) this.#notLeft.delete(name)
+    this.#silent = null
+  }
+
+  /** Returns whether each voter may be running, without the rule for a silent majority. */
+  #update(nowMs: number): Map<string, boolean> {
     const { isConfirmedGone, membership, nameOf } = this.#parts
-    const { candidates, isLoaded, wanted } = this.#snapshot
+    const { candidates, wanted } = this.#snapshot
     for (const name of this.#met) {
       const member = membership.member(name)
       if (member !== undefined && !isConfirmedGone(member)) continue
@@ -103,13 +126,7 @@ export class VoterList {
       }
     }
     this.#updateSilentMajority([...mayRun.keys()], pods)
-    for (const name of this.#silent?.names ?? []) mayRun.set(name, true)
-    return { mayRun, isLoaded }
-  }
-
-  forgetSilentMajority(): void {
-    for (const name of this.#silent?.names ?? []) if (!this.#met.has(name)) this.#notLeft.delete(name)
-    this.#silent = null
+    return mayRun
   }
 
   #updateSilentMajority(listed: readonly string[], pods: ReadonlyMap<string, Candidate>): void {

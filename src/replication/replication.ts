@@ -12,6 +12,7 @@ import { coalesced } from '../lib/clock.ts'
 import type { Delta } from '../model/delta.ts'
 import type { Entry } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
+import type { CacheError } from '../model/errors.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import type { ChangeListener } from '../model/key-event.ts'
 import type { KeySampler } from '../model/key-sampler.ts'
@@ -598,9 +599,9 @@ export class Replication {
 
   /**
    * Forces the failover of all slots that have no live primary, without waiting for absent members.
-   * Returns the number of these slots.
+   * Returns the number of these slots, or an error if no failover is possible.
    */
-  forceFailover(): number {
+  forceFailover(): number | CacheError {
     return this.#failover.force()
   }
 

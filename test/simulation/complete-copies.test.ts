@@ -91,7 +91,7 @@ for (const at of [0, 2]) {
   test(`forceFailover at any member ends the wait, and later writes survive the return of the copy (member ${at})`, () => {
     const { scene, primary, replica, others, other, keys, added } = five(SAFEST)
     scene.cutOff([primary, replica], 30_000)
-    assert.ok((others[at] as Instance).node.cache.topology.forceFailover() > 0)
+    assert.ok(Number((others[at] as Instance).node.cache.topology.forceFailover()) > 0)
     assert.equal(scene.read(other, keys), ['missing'])
     scene.write(other, [setOf(added, 'new', { ack: AckMode.Replica })])
     scene.heal()

@@ -149,6 +149,7 @@ test('a minority does not become a majority by scaling down while the others sti
   run.clock.advance(15_000)
   scale(run, 3)
   run.runUntil(() => run.instances.size === 3, 60_000, 'two members to stop')
+  run.clock.advance(1000)
   // The new majority would wait for the copies of the third member.
   run.instance('jackdaw-0').node.cache.topology.forceFailover()
   run.clock.advance(15_000)

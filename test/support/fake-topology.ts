@@ -119,7 +119,7 @@ export class FakeTopology implements Topology {
   /** The number of slots that wait for an absent member. */
   waitingSlots = 0
 
-  forceFailover(): number {
+  forceFailover(): number | CacheError {
     const slots = this.waitingSlots
     this.waitingSlots = 0
     return slots

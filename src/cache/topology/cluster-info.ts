@@ -1,4 +1,5 @@
 /** What the cache needs to describe the cluster: members, copies and the state of replication. */
+import type { CacheError } from '../../model/errors.ts'
 import type { ClusterMember, CopyInfo, JoinResult, Removal, ReplicaStats } from './topology.ts'
 
 /** The other members by zone. Members without a zone are in neither group. */
@@ -57,5 +58,5 @@ export interface ClusterInfo {
    * Forces a failover on this member only, without telling the others. See
    * `Topology.forceFailover`.
    */
-  forceFailover(): number
+  forceFailover(): number | CacheError
 }

@@ -49,7 +49,10 @@ export class ClusterTopology implements Topology {
     this.#clusterInfo = clusterInfo
     calls.handle(MEMBER_STATS, (_request, respond) => respond(this.#ownStats()))
     calls.handle(REMOVAL, (key, respond) => respond(clusterInfo.removalOf(key)))
-    calls.handle(FORCE_FAILOVER, (_request, respond) => respond(clusterInfo.forceFailover()))
+    calls.handle(FORCE_FAILOVER, (_request, respond) => {
+      const slots = clusterInfo.forceFailover()
+      respond(slots instanceof CacheError ? 0 : slots)
+    })
     calls.handle(DECOMMISSION, (_request, respond) => respond(clusterInfo.decommission()))
   }
 
@@ -135,12 +138,14 @@ export class ClusterTopology implements Topology {
     return this.#clusterInfo.join(address)
   }
 
-  forceFailover(): number {
+  forceFailover(): number | CacheError {
+    const slots = this.#clusterInfo.forceFailover()
+    if (slots instanceof CacheError) return slots
     // Tell the other live members to force the failover too, and ignore errors. If one member
     // misses the call, a member that did get it takes over the waiting slots a little later.
     for (const { name } of this.#clusterInfo.members().filter(isLive))
       if (name !== this.self) this.#calls.call(name, FORCE_FAILOVER, undefined, DECOMMISSION_MS, () => {})
-    return this.#clusterInfo.forceFailover()
+    return slots
   }
 
   decommission(member: string, done: Done<string | null>): void {

@@ -9,7 +9,7 @@
  */
 
 import type { ProtocolPorts } from '../../model/client-ports.ts'
-import type { Done } from '../../model/errors.ts'
+import type { CacheError, Done } from '../../model/errors.ts'
 import type { MemberState } from '../../model/member-state.ts'
 import type { Removal } from '../../model/removal-reason.ts'
 import type { VolumeStats } from '../../model/store-log.ts'
@@ -232,7 +232,7 @@ export interface Topology {
   /**
    * Forces a failover of the slots that have no primary because their failover is waiting for an
    * absent member. Entries that only the absent member has are lost. Returns the number of such
-   * slots.
+   * slots. Returns an error and changes nothing if no failover is possible, as without a majority.
    */
-  forceFailover(): number
+  forceFailover(): number | CacheError
 }

@@ -40,6 +40,8 @@ export interface Members {
   isAnyPending(): boolean
   /** Stops counting the deleted pods of a majority as voters. See `node/voter-list.ts`. */
   forgetSilentMajority(): void
+  /** Whether the live members would be a quorum after `forgetSilentMajority`. */
+  canFormQuorum(): boolean
   /**
    * The lowest `replicas` setting among the live members. It can differ during a rolling update.
    */

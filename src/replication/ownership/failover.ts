@@ -29,6 +29,7 @@ import assert from 'node:assert/strict'
 import * as proto from '../../generated/peer.ts'
 import { CallKind } from '../../generated/peer.ts'
 import { decode, encode } from '../../lib/protobuf.ts'
+import { CacheError } from '../../model/errors.ts'
 import { slotsFromProto, slotsToProto } from '../../model/proto-values.ts'
 import { isSlotInUse, SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
@@ -236,10 +237,14 @@ export class Failover {
 
   /**
    * Forces the failover of all slots that have no live primary, without waiting for absent members.
-   * Returns the number of these slots.
+   * Returns the number of these slots. If no failover is possible, returns an error and changes
+   * nothing, so that the call cannot give up entries at a later time.
    */
-  force(): number {
-    this.#context.members.forgetSilentMajority()
+  force(): number | CacheError {
+    const { mayStartFailover, members, partition } = this.#context
+    if (partition === 'refuse' && !members.canFormQuorum()) return new CacheError('PARTITIONED', NO_MAJORITY)
+    if (!mayStartFailover()) return new CacheError('TRY_AGAIN', NOT_JOINED)
+    members.forgetSilentMajority()
     this.#forced = this.#unownedSlots.copy()
     return this.#forced.size
   }
@@ -710,4 +715,7 @@ const NOTHING_TO_LOSE: Verdict = { set: null, awaited: [], isWhole: true }
 const BECAME_PRIMARY = 'became primary of slots that had none'
 const WAITS_FOR_COPY =
   'slots wait for absent members that may have their entries: start them, or end the wait with CLUSTER FAILOVER TAKEOVER'
+const NO_MAJORITY =
+  'no majority, so nothing was taken over: start the absent members, or delete their pods by force if their nodes are off'
+const NOT_JOINED = 'this member cannot take slots now, so nothing was taken over: its /readyz has the reason'
 const LOST = 'no complete and current copy of these slots is left: entries or their latest writes may be lost'

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cache } from '../../../src/cache/cache.ts'
+import { CacheError } from '../../../src/model/errors.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
 import { clusterMember, FakeTopology, memberFigures } from '../../support/fake-topology.ts'
 import { localCache } from '../../support/local-cache.ts'
@@ -384,6 +385,8 @@ test('CLUSTER FAILOVER ends the wait for absent members only with TAKEOVER', asy
   await plain.ask('CLUSTER FAILOVER FORCE', '-ERR syntax error\r\n')
   await plain.ask('CLUSTER FAILOVER', '-ERR syntax error\r\n')
   await plain.ask('cluster failover takeover\nCLUSTER FAILOVER TAKEOVER', ':7\r\n:0\r\n')
+  topology.forceFailover = () => new CacheError('PARTITIONED', 'no majority')
+  await plain.ask('CLUSTER FAILOVER TAKEOVER', '-CLUSTERDOWN no majority\r\n')
 })
 
 test.run()

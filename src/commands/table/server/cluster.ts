@@ -105,12 +105,14 @@ export const CLUSTER_COMMANDS: readonly CommandRow[] = [
       'FAILOVER',
       -2,
       ['admin', 'noscript', 'stale'],
-      'Serves the slots that wait for an absent member, without its entries. Returns their number.',
+      'Serves the slots that wait for an absent member, without its entries. Returns their number. Fails in a store without a majority.',
       'TAKEOVER',
       '0.2.0',
       ({ args, cache, reply }) => {
         if (args.count !== 3 || !args.is(2, 'TAKEOVER')) throw new ReplyError(SYNTAX_ERROR)
-        reply.integer(cache.topology.forceFailover())
+        const slots = cache.topology.forceFailover()
+        if (typeof slots !== 'number') throw slots
+        reply.integer(slots)
       },
     ),
     row('MYID', 2, PLAIN, 'Returns the ID of this member: the SHA-1 of its name.', '', '3.0.0', ({ cache, reply }) =>
