@@ -13,6 +13,7 @@ import { Exemptions } from './exemptions.ts'
 import { Faults } from './faults.ts'
 import { History } from './history/history.ts'
 import { watchLabels } from './label-watch.ts'
+import { loseAnyMember } from './lost-member.ts'
 import { OwnershipWatch } from './ownership-watch.ts'
 import { describePlan, planOf } from './plan.ts'
 import { restarts } from './restarts.ts'
@@ -252,6 +253,7 @@ function runSeed(seed: number, { print = false, endsEarly = false }: RunOptions)
   }
   clients.judge()
   streams.judge()
+  if (!plan.full) loseAnyMember(run, verdict)
   verdict.close()
   const virtualMs = run.clock.now()
   run.watcher = null

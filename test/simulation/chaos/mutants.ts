@@ -597,6 +597,17 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'one-pod.test.ts',
     test: 'the first write of a new store is confirmed only when its electorate is recorded',
   },
+  'failover-needs-all-copies': {
+    consequence: 'a store accepts no write after the loss of one node, until an operator takes over',
+    rewrites: [
+      {
+        file: 'replication/ownership/in-sync-rule.ts',
+        find: 'Math.max(1, set.members.length - 1)',
+        replace: 'set.members.length',
+      },
+    ],
+    seed: 20,
+  },
   'death-not-confirmed': {
     consequence: 'a minority takes the pods of the majority out of the Service',
     rewrites: [{ file: 'node/service-label.ts', find: 'if (isConfirmed && this', replace: 'if (this' }],

@@ -9,6 +9,7 @@ import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import { type Cluster, cluster, get, type Instance } from '../../support/cluster.ts'
 import { Disks } from '../../support/disks.ts'
 import { deleteOf, setOf } from '../../support/operations.ts'
+import { loseAnyMember } from './lost-member.ts'
 import { Trace } from './trace.ts'
 import type { Outcome } from './verdict.ts'
 import { Verdict } from './verdict.ts'
@@ -80,6 +81,10 @@ class Restarts {
       this.#carryOut(move)
       this.#scale(nodes)
     }
+    // A crash may undo the last writes with `ack=local`, so the client only reads from now on.
+    this.#isWriting = false
+    clock.advance(1000)
+    loseAnyMember(this.#cluster, this.#verdict)
     const { violations, failed } = this.#verdict
     this.#cluster.close()
     return {

@@ -10,6 +10,8 @@ export const INVARIANTS = {
   'minority terms end': 'when all members see each other again, quorum terms replace the minority terms',
   'refuse leaves one writer': 'with partition=refuse, two members never accept writes for one slot at the same time',
   'minorities refuse writes': 'with partition=refuse, a minority of the expected members accepts no write after 1 s',
+  'stores outlive a member':
+    'if one of three running members with complete copies is lost for good, and nothing else happens, a store accepts writes again without an operator',
   'new members ask first': 'a new member does not take a slot that belongs to a member it has not met yet',
   'minorities remove no pod': 'a member in a minority takes no pod out of the Service',
   'running pods are in the Service': 'a pod whose member runs has its label again in seconds, if the API is available',
