@@ -18,7 +18,7 @@ export const EXEMPTIONS = {
   partition: 'During a partition, and for at most 15 s after it, each side serves its own copy.',
   'losing side': 'The writes of the losing side are lost if their member dies first, or if the key may not be evicted.',
   'last moments': 'A crash undoes the unconfirmed writes of its last 100 ms, or of 3 s if a replica was out of reach.',
-  'power cut': 'If all members lose power, the writes of the last 2 s can be lost.',
+  'power cut': 'If all members with a complete copy lose power, the writes of the last 2 s can be lost.',
   clocks: 'An entry or a lease can end earlier or later by as much as the clocks of members differ or step.',
   // The write fails.
   'no room': 'If keys may not be evicted, a replica without memory for a write does not confirm it.',
