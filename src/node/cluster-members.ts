@@ -100,6 +100,7 @@ export class ClusterMembers implements Members {
     this.#ring.memberDown(member.name, absence, this.#clock.now())
     const isForGood = member.meta.decommissioned && !this.#isWantedAgain(member)
     this.#awaited.memberDown(member.name, isForGood, this.#clock.now())
+    this.#voters.memberDown(member)
   }
 
   discovered(snapshot: DiscoverySnapshot): void {

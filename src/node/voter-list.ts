@@ -10,6 +10,9 @@
  * A majority that has fallen silent may have replaced this member. If its pods are then deleted,
  * their volumes still have the later writes. So these members keep counting as running, until they
  * are no longer a silent majority, or an operator takes over.
+ *
+ * A single silent peer can also have formed a majority, with a pod that this member never saw. So
+ * if the last peer has fallen silent, a later scale-down does not make this member the only voter.
  */
 import type { Candidate, DiscoverySnapshot } from '../discovery/index.ts'
 import type { Member, Swim } from '../membership/index.ts'
@@ -48,6 +51,8 @@ export class VoterList {
   readonly #notLeft = new Set<string>()
   /** The silent majority, and the number of voters at the time when it fell silent. */
   #silent: { readonly names: readonly string[]; readonly voters: number } | null = null
+  /** The peer that went down last, unless it was heard leaving or being scaled down. */
+  #lastSilent: string | null = null
 
   constructor(parts: VoterListParts) {
     this.#parts = parts
@@ -56,6 +61,11 @@ export class VoterList {
   memberUp(name: string): void {
     this.#met.add(name)
     if (this.#parts.hasVolumes()) this.#notLeft.add(name)
+  }
+
+  memberDown({ name, state, meta }: Member): void {
+    const isSilent = state !== 'left' && !meta.decommissioned && this.#notLeft.has(name)
+    this.#lastSilent = isSilent && this.#parts.usesKubernetes ? name : null
   }
 
   discovered(snapshot: DiscoverySnapshot, nowMs: number): void {
@@ -79,6 +89,7 @@ export class VoterList {
   list(nowMs: number): ListedVoters {
     const mayRun = this.#update(nowMs)
     for (const name of this.#silent?.names ?? []) mayRun.set(name, true)
+    if (mayRun.size === 1 && this.#lastSilent !== null) mayRun.set(this.#lastSilent, true)
     return { mayRun, isLoaded: this.#snapshot.isLoaded }
   }
 
@@ -96,9 +107,10 @@ export class VoterList {
   forgetSilentMajority(): void {
     for (const name of this.#silent?.names ?? []) if (!this.#met.has(name)) this.#notLeft.delete(name)
     this.#silent = null
+    this.#lastSilent = null
   }
 
-  /** Returns whether each voter may be running, without the rule for a silent majority. */
+  /** Returns whether each voter may be running, without the rules for silent members. */
   #update(nowMs: number): Map<string, boolean> {
     const { isConfirmedGone, membership, nameOf } = this.#parts
     const { candidates, wanted } = this.#snapshot

@@ -73,6 +73,30 @@ for (const beforeMs of [0, 10_000])
     scene.assertWorks()
   })
 
+scenario('a pod confirms nothing if its last peer may have gone on with a pod that it never saw', (scene) => {
+  const first = scene.instance(A)
+  scene.stopInOrder(C)
+  scene.clock.advance(2000)
+  scene.platform.disconnect(first.clock)
+  scene.start(C)
+  scene.cutOff([first])
+  assert.is(scene.tryWrite(B), 'done')
+  scene.scale(1)
+  scene.network.joinAll()
+  scene.platform.reconnect(first.clock)
+  assert.is(scene.acknowledgedIn(WAITED_MS), 0)
+  scene.scale(3)
+  scene.assertWorks()
+})
+
+scenario('a scale-down ends although a pod is killed while it stops', (scene) => {
+  scene.platform.scale(1)
+  scene.stopInOrder(C)
+  scene.kill(B)
+  scene.platform.deleted(B)
+  scene.assertWorks()
+})
+
 scenario('a pod that is behind catches up during the scale-down', (scene) => {
   scene.stopInOrder(A)
   assert.ok(scene.acknowledgedIn(5000) > 0)

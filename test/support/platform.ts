@@ -124,6 +124,11 @@ export class Platform {
     this.#disconnected.add(clock)
   }
 
+  reconnect(clock: HostClock): void {
+    this.#disconnected.delete(clock)
+    this.#tell()
+  }
+
   discovery(clock: HostClock): Discovery {
     const snapshot = (): DiscoverySnapshot | null => (this.#reaches(clock) ? this.#snapshot() : null)
     return new Watcher(clock, this.#watchers, snapshot, this.allowsLabels ? this.#labels(clock) : undefined)

@@ -14,7 +14,7 @@
  * the failover sees the new set, or the set gets no quorum. A planned transfer keeps the set.
  *
  * A set also records the number of voters. If that is one, the only pod of a store confirms its own
- * writes. Absent members remain voters (`node/voter-list.ts`), so no failure leads to such a set.
+ * writes. Members that are only absent remain voters (`node/voter-list.ts`).
  */
 import { CallKind } from '../../generated/peer.ts'
 import { coalesced } from '../../lib/clock.ts'
