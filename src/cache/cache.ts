@@ -185,6 +185,8 @@ export interface SlotPage {
   readonly entries: readonly Entry[]
   /** The cursor of the next page. 0 at the end. */
   readonly cursor: number
+  /** In an export, the image that `cursor` refers to (`scan/image-export.ts`), or 0. */
+  readonly image?: number
 }
 
 export interface FlushResult {
@@ -431,8 +433,9 @@ export interface Cache {
    * Returns a page of the entries of all databases, with values and stored keys (see
    * `model/stored-key.ts`), in the order of slots. Cursors are as for `scanSlots`. A slot of up to
    * 10,000 entries and 8 MiB is read as a consistent snapshot. A larger slot takes several pages.
+   * Those of the unsharded databases still show one moment: pass the `image` of the previous page.
    */
-  exportSlots(cursor: number, done: Done<SlotPage>): void
+  exportSlots(cursor: number, done: Done<SlotPage>, image?: number): void
 
   /** The number of keys, including expired ones that were not removed yet. */
   size(done: Done<number>): void

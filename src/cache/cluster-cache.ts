@@ -45,6 +45,7 @@ import { RequestRouter } from './remote/request-router.ts'
 import { isReplicaRead, ReplicaReads } from './replica-reads.ts'
 import { NoRoomError, type ResponseRoom, UNKNOWN_BYTES, whenRoom } from './response-room.ts'
 import { CursorScan } from './scan/cursor-scan.ts'
+import { ImageExport } from './scan/image-export.ts'
 import { OrderedScan } from './scan/ordered-scan.ts'
 import type { ClusterInfo } from './topology/cluster-info.ts'
 import { ClusterTopology } from './topology/cluster-topology.ts'
@@ -125,7 +126,7 @@ export class ClusterCache {
       this.#counters,
     )
     this.orderedScan = new OrderedScan(context, fanOut)
-    this.cursorScan = new CursorScan(context, fanOut)
+    this.cursorScan = new CursorScan(context, fanOut, new ImageExport(context, this.#router))
     this.commands = new ClusterCommands(context, fanOut, messages, this.#gate)
   }
 

@@ -236,8 +236,8 @@ export class Database implements Cache {
     this.#cursorScan.page(cursor, count, this.database, mapDone(done, restoreKeys))
   }
 
-  exportSlots(cursor: number, done: Done<SlotPage>): void {
-    this.#cursorScan.exportPage(cursor, done)
+  exportSlots(cursor: number, done: Done<SlotPage>, image: number = 0): void {
+    this.#cursorScan.exportPage(cursor, image, done)
   }
 
   size(done: Done<number>): void {

@@ -254,3 +254,33 @@ export const SELECTION_IDLE_MS = 2000
  * With 1, a request waits half a round trip more on average.
  */
 export const MAX_UNANSWERED_BATCHES = 2
+
+/**
+ * The images for backups that a primary keeps (`scan/image-export.ts`), and how long it keeps one
+ * that is not read. Higher: abandoned backups hold more memory. Lower: slow backups fail.
+ */
+export const MAX_IMAGES = 4
+export const IMAGE_IDLE_MS = 120_000
+/**
+ * While the unread copies of an image exceed this share of their memory limit, requests for the
+ * slot wait. The longest pause grows with the copies, to `IMAGE_PAUSE_MS` at the limit. A higher
+ * share or a shorter pause delays clients less, but lets fast writers make the backup fail.
+ */
+export const IMAGE_PAUSE_SHARE = 1 / 3
+export const IMAGE_PAUSE_MS = 400
+/**
+ * After such a pause, new copies may take this share of the remaining memory before the next one.
+ * So clients wait again only if they keep causing copies.
+ */
+export const IMAGE_QUOTA_SHARE = 1 / 64
+/**
+ * A page of an image travels to another member in pieces of this size. Higher: gRPC, which copies
+ * each message several times, takes more memory and stalls the primary longer.
+ */
+export const IMAGE_PIECE_BYTES = 1024 * 1024
+/** An upper bound for a page of an image, which can have one value of the largest size. */
+export const MAX_IMAGE_PAGE_BYTES = 64 * 1024 * 1024
+/** The interval of the checks for a pause. */
+export const IMAGE_CHECK_MS = 5
+/** Clients do not wait for a backup that reads a page more slowly than this. */
+export const IMAGE_BYTES_PER_MS = 2048

@@ -525,6 +525,15 @@ export interface CursorScanRequest {
 export interface ExportRequest {
   readonly primaryVersion: number;
   readonly cursor: number;
+  /**
+   * The ID of an image of slot 0. `cursor` is then the number of a page. With 0, the receiver may
+   * open an image. Version 0.3.0 has no images, and neither sets nor reads this field.
+   */
+  readonly image?:
+    | number
+    | undefined;
+  /** The bytes of the image's page that the sender has already. */
+  readonly offset?: number | undefined;
 }
 
 export interface CursorPage {
@@ -535,6 +544,18 @@ export interface CursorPage {
   readonly end: number;
   /** The cursor of each entry. */
   readonly positions: readonly number[];
+  /** Set for a page of an image: the image of the next request, or 0 after its last page. */
+  readonly image?:
+    | number
+    | undefined;
+  /** Why the image cannot be read any further. */
+  readonly imageFailure?:
+    | string
+    | undefined;
+  /** The size of the image's page. `entries` has a piece of it, and there are no positions. */
+  readonly pageBytes?:
+    | number
+    | undefined;
   /** Consecutive entries. */
   readonly entries: Buffer;
 }
@@ -3352,7 +3373,7 @@ export const CursorScanRequest: MessageFns<CursorScanRequest> = {
 };
 
 function createBaseExportRequest(): ExportRequest {
-  return { primaryVersion: 0, cursor: 0 };
+  return { primaryVersion: 0, cursor: 0, image: undefined, offset: undefined };
 }
 
 export const ExportRequest: MessageFns<ExportRequest> = {
@@ -3362,6 +3383,12 @@ export const ExportRequest: MessageFns<ExportRequest> = {
     }
     if (message.cursor !== 0) {
       writer.uint32(16).uint32(message.cursor);
+    }
+    if (message.image !== undefined) {
+      writer.uint32(24).uint32(message.image);
+    }
+    if (message.offset !== undefined) {
+      writer.uint32(32).uint32(message.offset);
     }
     return writer;
   },
@@ -3395,6 +3422,22 @@ export const ExportRequest: MessageFns<ExportRequest> = {
             message.cursor = reader.uint32();
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.image = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.offset = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3409,7 +3452,15 @@ export const ExportRequest: MessageFns<ExportRequest> = {
 };
 
 function createBaseCursorPage(): CursorPage {
-  return { failure: undefined, end: 0, positions: [], entries: Buffer.alloc(0) };
+  return {
+    failure: undefined,
+    end: 0,
+    positions: [],
+    image: undefined,
+    imageFailure: undefined,
+    pageBytes: undefined,
+    entries: Buffer.alloc(0),
+  };
 }
 
 export const CursorPage: MessageFns<CursorPage> = {
@@ -3426,6 +3477,15 @@ export const CursorPage: MessageFns<CursorPage> = {
         writer.uint32(v);
       }
       writer.join();
+    }
+    if (message.image !== undefined) {
+      writer.uint32(32).uint32(message.image);
+    }
+    if (message.imageFailure !== undefined) {
+      writer.uint32(42).string(message.imageFailure);
+    }
+    if (message.pageBytes !== undefined) {
+      writer.uint32(48).uint32(message.pageBytes);
     }
     if (message.entries.length !== 0) {
       writer.uint32(122).bytes(message.entries);
@@ -3479,6 +3539,30 @@ export const CursorPage: MessageFns<CursorPage> = {
             }
 
             break;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.image = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.imageFailure = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.pageBytes = reader.uint32();
+            continue;
           }
           case 15: {
             if (tag !== 122) {

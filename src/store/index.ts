@@ -7,6 +7,7 @@ export { absenceOf } from './absence.ts'
 export { Maintenance } from './maintenance.ts'
 export { EVICTION_SAMPLES, INDEX_STEPS } from './options.ts'
 export { RemovedKeys } from './removed-keys.ts'
+export type { ImageFailure, SlotImage } from './slot-images.ts'
 export type {
   ApplyOutcome,
   DropReason,

@@ -172,3 +172,17 @@ export const MAX_TAG_RULES = 100_000
  * may be aborted although its watched key has not changed.
  */
 export const KEPT_MISSING_KEYS = 30_000
+
+/**
+ * The copies for backups (`slot-images.ts`) may take `IMAGE_BYTES`, this share of the store's
+ * capacity, and the memory that the store has not allocated. Higher: a backup can take the process
+ * over its memory limit. Lower: a backup fails if two of the largest collections change at once.
+ */
+export const IMAGE_SHARE = 1 / 16
+export const IMAGE_BYTES = 96 * 1024 * 1024
+/**
+ * A page of an image ends at this size, or after `IMAGE_STEPS` examined entries. Higher: a page
+ * delays other requests longer. Lower: a backup needs more round trips.
+ */
+export const IMAGE_PAGE_BYTES = 256 * 1024
+export const IMAGE_STEPS = 10_000

@@ -352,6 +352,7 @@ export class SlabStore implements Store {
     if (entry.tagsLength > 0 && this.#indexes.tagRules.covers(entry)) return this.apply(endOf(entry), nowMs, slot)
     if (!this.missing.isUnused && !entry.tombstone && (old === 0 || !records.isLive(old, nowMs)))
       this.missing.created(hash)
+    this.#indexes.images.beforeChange(slot, hash)
     const edit = delta?.editsStored ? delta : null
     if (edit !== null && (old === 0 || records.compareVersion(old, edit.ms, edit.counter, edit.writer) !== 0))
       return 'stale'
@@ -622,6 +623,15 @@ export class SlabStore implements Store {
       return true
     })
     return next
+  }
+
+  get images(): Store['images'] {
+    return this.#indexes.images
+  }
+
+  beforeEdit(entry: Entry, slot: number): void {
+    const { images } = this.#indexes
+    if (images.isAnyOpen) images.beforeChange(slot, this.#indexes.hashOf(entry.key, entry.keyStart, entry.keyEnd))
   }
 
   slotEntries(slot: number): number {
@@ -1051,6 +1061,7 @@ export class SlabStore implements Store {
     const { arena, records, writers } = this.#indexes
     const slot = this.#indexes.slotOfEntry(address)
     records.readInto(address, this.#invalid)
+    this.beforeEdit(this.#invalid, slot)
     const ended = endOf(this.#invalid)
     const writer = writers.acquire(ended.writer)
     this.#indexes.unaccount(address, slot)

@@ -32,6 +32,7 @@ import type { TagRule } from '../model/tags.ts'
 import type { Stamp, Version } from '../model/version.ts'
 import type { AccessEpochs } from './eviction/access-epochs.ts'
 import type { MissingKeys } from './missing-keys.ts'
+import type { SlotImages } from './slot-images.ts'
 import type { TagRules } from './tag-rules.ts'
 
 /** Why the store removed an entry on its own, without a write that replaced or deleted it. */
@@ -446,6 +447,12 @@ export interface Store {
     visit: (entry: Entry, accessMark: number) => boolean,
     mostHidden?: number,
   ): number | null
+
+  /** Reads a slot as it was at one moment, while it changes. */
+  readonly images: Pick<SlotImages, 'open' | 'limitBytes'>
+
+  /** A primary must call this before it changes a stored value in place, for `images`. O(1). */
+  beforeEdit(entry: Entry, slot: number): void
 
   /** Number of entries of a slot, including tombstones, expired and hidden ones. O(1). */
   slotEntries(slot: number): number

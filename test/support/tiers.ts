@@ -47,6 +47,7 @@ export const NOT_QUICK = [
   'test/cache/execute/large-writes.test.ts',
   'test/cache/scan/cursor-scan.test.ts',
   'test/cache/scan/export.test.ts',
+  'test/cache/scan/image-export.test.ts',
   'test/cache/scan/ordered-scan.test.ts',
   'test/collections/refused.test.ts',
   'test/collections/sizes.test.ts',
@@ -78,6 +79,7 @@ export const NOT_QUICK = [
   'test/store/free-memory.test.ts',
   'test/store/indexes/sorted-index.test.ts',
   'test/store/slab-store.test.ts',
+  'test/store/slot-images.test.ts',
   'test/store/tag-rules.test.ts',
   'test/support/runner.test.ts',
 ]

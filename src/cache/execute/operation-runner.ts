@@ -65,7 +65,8 @@ type Entries = Pick<
   | 'tagRules'
   | 'mayHaveLeases'
   | 'missing'
->
+> &
+  Partial<Pick<Store, 'beforeEdit'>>
 
 /**
  * What a request has done to the store. The flag `asked` is true if a write operation ran without
@@ -571,6 +572,7 @@ export class OperationRunner {
     if (isRead === writesCollection(value[valueStart] as number)) return this.#fail('INTERNAL')
     const commands = this.#commands
     const found = state.found
+    if (!isRead && state.live) this.#store.beforeEdit?.(found, state.slot)
     commands.nowMs = state.nowMs
     this.#running = operation
     const error = commands.run(value, valueStart, valueEnd, state.live ? found : null)

@@ -238,6 +238,7 @@ export class SlotLocks {
     if (delta === null) return this.#context.ownership.write(entry, slot)
     // An earlier write of this transaction may have evicted the collection.
     const found = this.#collectionOf(entry.keyBytes(), delta)
+    this.#context.store.beforeEdit(entry, slot)
     if (found === null || !this.#commands.follow(delta, found, entry)) return 'stale'
     return this.#context.ownership.write(entry, slot, undefined, delta)
   }

@@ -29,6 +29,7 @@ import { DATABASES } from '../../model/stored-key.ts'
 import type { TagRule } from '../../model/tags.ts'
 import type { Stamp } from '../../model/version.ts'
 import type { ScanQuery } from '../cache.ts'
+import { IMAGE_PIECE_BYTES, MAX_IMAGE_PAGE_BYTES } from '../options.ts'
 import { call, decodeEntries, type Reply, reply } from './call-parts.ts'
 import type { Call } from './member-calls.ts'
 
@@ -97,18 +98,32 @@ export const SCAN = fanOut(
   scanPart,
 )
 
-const cursorPage: Codec<{ readonly end: number; readonly found: readonly { position: number; entry: Entry }[] }> = {
-  encode: ({ end, found }) => {
-    const message = { end, positions: found.map(({ position }) => position), entries: NO_BYTES }
+/**
+ * One member's part of a page: the keys that it found in its primary slots, up to but excluding the
+ * cursor `end`.
+ */
+export interface MemberPage extends Pick<proto.CursorPage, 'end' | 'image' | 'imageFailure' | 'pageBytes'> {
+  /** The encoded page of an image from the requested offset on. A message has only its start. */
+  readonly piece?: Buffer
+  readonly found: readonly { readonly position: number; readonly entry: Entry }[]
+}
+
+export type ExportQuery = Omit<proto.ExportRequest, 'primaryVersion'>
+
+const cursorPage: Codec<MemberPage> = {
+  encode: ({ found, piece = NO_BYTES, ...rest }) => {
+    const message = { ...rest, positions: found.map(({ position }) => position), entries: NO_BYTES }
     const write = (writer: ByteWriter): void => {
       for (const { entry } of found) encodeEntry(writer, entry)
+      writer.raw(piece.subarray(0, IMAGE_PIECE_BYTES))
     }
     return encodeWithBulk(proto.CursorPage, message, [write])
   },
   decode: (bytes) => {
-    const { end, positions, entries } = decode(proto.CursorPage, bytes)
+    const { positions, entries, ...rest } = decode(proto.CursorPage, bytes)
+    if (atMost(rest.pageBytes ?? 0, MAX_IMAGE_PAGE_BYTES, 'a page') > 0) return { ...rest, found: [], piece: entries }
     const reader = new ByteReader(entries)
-    return { end, found: positions.map((position) => ({ position, entry: decodeEntry(reader, new Entry()) })) }
+    return { ...rest, found: positions.map((position) => ({ position, entry: decodeEntry(reader, new Entry()) })) }
   },
 }
 
@@ -123,8 +138,8 @@ export const CURSOR_SCAN = fanOut(
 export const EXPORT = fanOut(
   CallKind.EXPORT,
   proto.ExportRequest,
-  (cursor: number) => ({ cursor }),
-  ({ cursor }) => cursor,
+  (query: ExportQuery) => query,
+  ({ cursor, image, offset }) => ({ cursor, image, offset }),
   cursorPage,
 )
 

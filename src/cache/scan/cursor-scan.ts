@@ -9,17 +9,23 @@
  *
  * An export has the same cursors, and pages with the values of all databases. A page comes from the
  * primary of its first slot. That member reads each slot without interruption, so that changes of
- * several keys in one slot are exported completely or not at all.
+ * several keys in one slot are exported completely or not at all. If the slot of the unsharded
+ * databases is too large for that, `image-export.ts` provides its pages.
  */
 
+import { buffers } from '../../lib/buffer-pool.ts'
+import { MalformedError, NO_BYTES } from '../../lib/bytes.ts'
 import { Entry } from '../../model/entry.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
+import { UNSHARDED_SLOT } from '../../model/slot.ts'
 import type { SlotPage } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { MAX_LOOKED_AT, MAX_PAGE_BYTES, WHOLE_SLOT_ENTRIES } from '../options.ts'
-import { CURSOR_SCAN, EXPORT } from '../remote/call-table.ts'
+import { decodeEntries } from '../remote/call-parts.ts'
+import { CURSOR_SCAN, EXPORT, type ExportQuery, type MemberPage } from '../remote/call-table.ts'
 import type { FanOut, Question } from '../remote/fan-out.ts'
 import { CURSORS_PER_SLOT, cursorOf, END, slotOfCursor } from './cursor.ts'
+import { IMAGE_GONE, type ImageExport } from './image-export.ts'
 import { isOf, keysOf, ScanBuffer } from './scan-buffer.ts'
 
 /** The settings that decide which entries go on a page of a scan, and how many. */
@@ -53,32 +59,25 @@ interface Found {
 /** Calls `each` with entries of one slot, in any order. An entry is valid during the call. */
 type Candidates = (each: (position: number, entry: Entry) => void) => void
 
-/**
- * One member's part of a page: the keys that it found in its primary slots, up to but excluding the
- * cursor `end`.
- */
-interface MemberPage {
-  readonly found: readonly Found[]
-  readonly end: number
-}
-
 export class CursorScan {
   readonly #context: Context
   readonly #fanOut: FanOut
+  readonly #images: ImageExport
   readonly #buffer: ScanBuffer
   readonly #stored = new Entry()
   readonly #question: Question<{ cursor: number; count: number; database: number }, MemberPage>
-  readonly #export: Question<number, MemberPage>
+  readonly #export: Question<ExportQuery, MemberPage>
 
-  constructor(context: Context, fanOut: FanOut) {
+  constructor(context: Context, fanOut: FanOut, images: ImageExport) {
     this.#context = context
     this.#fanOut = fanOut
+    this.#images = images
     this.#buffer = new ScanBuffer(context)
     this.#question = fanOut.serve(CURSOR_SCAN, ({ cursor, count, database }, done) => {
       const wholeSlotEntries = Math.max(WHOLE_SLOT_ENTRIES, count)
       this.#page(cursor, { database, count, wholeSlotEntries, wholeSlotBytes: MAX_PAGE_BYTES }, done)
     })
-    this.#export = fanOut.serve(EXPORT, (cursor, done) => this.#page(cursor, EXPORTED, done))
+    this.#export = fanOut.serve(EXPORT, (query, done) => this.#exportHere(query, done))
   }
 
   /** Returns a page of about `count` keys of one database, without values. */
@@ -98,23 +97,60 @@ export class CursorScan {
   }
 
   /** Returns a page of the entries of all databases, with values and stored keys. */
-  exportPage(cursor: number, done: Done<SlotPage>): void {
-    const from = Math.min(cursor, END - 1)
+  exportPage(cursor: number, image: number, done: Done<SlotPage>): void {
+    this.#askPrimary({ cursor: Math.min(cursor, END - 1), image }, (error, page) => {
+      if (error !== null) {
+        done(error, null)
+        return
+      }
+      const { found, end, piece = NO_BYTES, pageBytes = 0 } = page
+      if (!page.image) done(null, { entries: found.map(({ entry }) => entry), cursor: end === END ? 0 : end })
+      else if (piece.length >= pageBytes) reportImage(piece, page, done)
+      else this.#collect(page, buffers.take(pageBytes).subarray(0, pageBytes), 0, done)
+    })
+  }
+
+  /** Copies a piece of an image's page into `bytes`, and requests the following pieces. */
+  #collect(page: MemberPage, bytes: Buffer, at: number, done: Done<SlotPage>): void {
+    const offset = at + (page.piece?.copy(bytes, at) ?? 0)
+    if (offset === bytes.length) reportImage(bytes, page, done)
+    else if (offset === at) done(invalidPage(), null)
+    else
+      this.#askPrimary({ cursor: page.end - 1, image: page.image, offset }, (error, next) =>
+        error === null ? this.#collect(next, bytes, offset, done) : done(error, null),
+      )
+  }
+
+  #askPrimary(query: ExportQuery, done: Done<MemberPage>): void {
+    const slot = query.image ? UNSHARDED_SLOT : slotOfCursor(query.cursor)
     const { ownership } = this.#context
-    const isOwner = (name: string | null): boolean => ownership.route(slotOfCursor(from)) === (name ?? 'here')
+    const isOwner = (name: string | null): boolean =>
+      name === null ? ownership.isPrimary(slot) : ownership.route(slot) === name
     this.#fanOut.ask(
       this.#export,
-      from,
+      query,
       (error, responses) => {
-        if (error !== null) done(error, null)
-        else if (responses[0] === undefined) done(new CacheError('TRY_AGAIN', 'the slot has just moved'), null)
-        else {
-          const { found, end } = responses[0].response
-          done(null, { entries: found.map(({ entry }) => entry), cursor: end === END ? 0 : end })
-        }
+        const page = responses?.[0]?.response
+        // A primary of version 0.3.0 ignores the image, and responds with other entries.
+        const failure = page?.imageFailure ?? (query.image && page?.image === undefined ? IMAGE_GONE : null)
+        if (page === undefined) done(error ?? new CacheError('TRY_AGAIN', 'the slot has no primary now'), null)
+        else if (failure === null) done(null, page)
+        else done(new CacheError('REQUEST_INVALID', `the backup must be started again: ${failure}`), null)
       },
       isOwner,
     )
+  }
+
+  #exportHere({ cursor, image, offset }: ExportQuery, done: (page: MemberPage | 'refused') => void): void {
+    const { ownership, store } = this.#context
+    const isLarge =
+      store.slotEntries(UNSHARDED_SLOT) > EXPORTED.wholeSlotEntries ||
+      store.slotBytes(UNSHARDED_SLOT) > EXPORTED.wholeSlotBytes
+    if (image) done(this.#images.page(image, cursor, offset))
+    // While the slot is locked, a script may have paused between its writes.
+    else if (cursor === 0 && !ownership.executes(UNSHARDED_SLOT)) done('refused')
+    else if (cursor === 0 && image === 0 && isLarge) done(this.#images.begin())
+    else this.#page(cursor, EXPORTED, done)
   }
 
   /**
@@ -208,6 +244,23 @@ export class CursorScan {
         return true
       })
   }
+}
+
+/** Decodes the complete page of an image, and passes it to `done`. */
+function reportImage(bytes: Buffer, { end, image = 0 }: MemberPage, done: Done<SlotPage>): void {
+  let entries: Entry[]
+  try {
+    entries = decodeEntries(bytes)
+  } catch (error) {
+    if (!(error instanceof MalformedError)) throw error
+    done(invalidPage(), null)
+    return
+  }
+  done(null, { entries, cursor: end, image })
+}
+
+function invalidPage(): CacheError {
+  return new CacheError('TRY_AGAIN', 'the primary has sent an invalid page')
 }
 
 /**

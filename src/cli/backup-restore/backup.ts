@@ -1,7 +1,7 @@
 /**
  * Backup (`jackdaw export`): reads all entries of all databases. Jackdaw returns them slot by slot,
- * so a transaction on several keys of one slot is exported completely or not at all. A slot may be
- * read twice while members change, which does no harm at the import.
+ * so a transaction on several keys of one slot is exported completely or not at all. The unsharded
+ * databases, which are all of a store, are exported as of one moment.
  *
  * `foreign-export.ts` reads Redis and Valkey.
  */
@@ -19,10 +19,14 @@ import { withRetries } from './retries.ts'
  * this number gives the number of finished slots.
  */
 const CURSORS_PER_SLOT = 4096
+const NOT_ONE_MOMENT =
+  'a member runs Jackdaw 0.3.0 or older, so the export is not the state of one moment, unless no client writes'
 
 export async function openExport(client: JackdawClient, openClient: OpenClient, onLoss: OnLoss): Promise<Export> {
   try {
     const first = await readPage(client, '0')
+    // Later versions never divide the first slot by positions.
+    if (first.cursor !== '0' && Number(first.cursor) < CURSORS_PER_SLOT) onLoss({ reason: NOT_ONE_MOMENT })
     return { total: SLOT_COUNT, unit: 'slots', pages: readSlots(client, first) }
   } catch (error) {
     if (error instanceof ServerError && error.replyCode === 'CLUSTER') return exportCluster(openClient, onLoss)
@@ -57,7 +61,9 @@ interface SlotPage {
 async function* readSlots(client: JackdawClient, first: SlotPage): AsyncGenerator<ExportPage, void, undefined> {
   let page = first
   while (page.cursor !== '0') {
-    yield { entries: page.entries, done: Math.floor(Number(page.cursor) / CURSORS_PER_SLOT) }
+    const slots = Math.floor(Number(page.cursor) / CURSORS_PER_SLOT)
+    // Higher cursors are those of the unsharded databases, which come first.
+    yield { entries: page.entries, done: slots < SLOT_COUNT ? slots : 0 }
     page = await readPage(client, page.cursor)
   }
   yield { entries: page.entries, done: SLOT_COUNT }

@@ -18,6 +18,7 @@ import { Arena, BlockType } from '../memory/arena.ts'
 import { RecordLayout } from '../memory/record-layout.ts'
 import { GRANULE_BYTES } from '../memory/segments.ts'
 import { WriterIds } from '../memory/writer-ids.ts'
+import { SlotImages } from '../slot-images.ts'
 import { TagRules } from '../tag-rules.ts'
 import { SlotDigests } from './digest.ts'
 import { ExpiryWheel } from './expiry-wheel.ts'
@@ -50,6 +51,7 @@ export class Indexes {
   readonly invisible: Buffer[] = []
   readonly tags: TagIndex
   readonly tagRules: TagRules = new TagRules()
+  readonly images: SlotImages = new SlotImages(this)
   readonly #hash: HalfSipHash
   /**
    * The number of entries, and of entries with an expiry. Tombstones do not count, but expired
@@ -234,6 +236,7 @@ export class Indexes {
   remove(address: number): number {
     const slot = this.slotOfEntry(address)
     const hash = this.#hashOfEntry(address)
+    this.images.beforeChange(slot, hash)
     this.search.remove(address, slot, hash)
     this.tables.remove(slot, hash, address)
     this.unaccount(address, slot)
@@ -268,6 +271,7 @@ export class Indexes {
   }
 
   clear(): void {
+    if (this.entries > 0) this.images.beforeClear()
     this.tables.clear()
     this.search.clear()
     this.volatile.clear()

@@ -11,6 +11,7 @@ import type { SlotPage } from '../../../cache/cache.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { forEachInSlices } from '../../../lib/time-slice.ts'
 import { type Entry, isCollection, NEVER, ValueKind } from '../../../model/entry.ts'
+import type { Done } from '../../../model/errors.ts'
 import { clientKey, databaseOf } from '../../../model/stored-key.ts'
 import { tagNames } from '../../../model/tags.ts'
 import { ReplyError } from '../../reply-error.ts'
@@ -46,6 +47,11 @@ const KEPT_MS = 10_000
  * is a number.
  */
 const REST = 'rest-'
+/**
+ * The cursor for a page of an image: the ID of the image and the number of the page. It has only
+ * digits, as the command line of 0.3.0 expects, and so many that a member of 0.3.0 refuses it.
+ */
+const IMAGE_CURSOR = /^(\d{10})(\d{10})$/
 
 /** One piece of an exported entry. EXPORT splits a large value into several pieces. */
 interface Part {
@@ -60,7 +66,7 @@ interface Part {
 interface Rest {
   readonly parts: Iterable<Part>
   /** The cursor of the next page, which the client receives after the last part of this page. */
-  readonly cursor: number
+  readonly cursor: string
   readonly pageBytes: number
 }
 
@@ -87,17 +93,19 @@ function runExport(call: Call): void {
     replyWith(rest, rests, session.clock, call.later())
     return
   }
-  const cursor = cursorArgument(args, 1)
+  const [, image = 0, cursor = cursorArgument(args, 1)] = IMAGE_CURSOR.exec(name)?.map(Number) ?? []
   if ([...rests.values()].reduce((sum, { pageBytes }) => sum + pageBytes, 0) >= MAX_KEPT_BYTES)
     throw new ReplyError('TRYAGAIN other exports are reading large values')
   const later = call.later()
-  cache.exportSlots(cursor, (error, page) => {
+  const respond: Done<SlotPage> = (error, page) => {
     if (error !== null) finishWithError(later, error)
     else replyWith(restOf(page), rests, session.clock, later)
-  })
+  }
+  cache.exportSlots(cursor, respond, image)
 }
 
-function restOf({ entries, cursor }: SlotPage): Rest {
+function restOf({ entries, cursor: next, image }: SlotPage): Rest {
+  const cursor = image ? [image, next].map((part) => String(part).padStart(10, '0')).join('') : String(next)
   return { parts: partsOf(entries), cursor, pageBytes: entries.reduce((sum, { bytes }) => sum + bytes, 0) }
 }
 
@@ -129,7 +137,7 @@ function replyWith(rest: Rest, rests: Map<string, Rest>, clock: Clock, later: De
     return bytes < REPLY_BYTES
   }
   forEachInSlices(clock, rest.parts, add, () => {
-    const cursor = bytes < REPLY_BYTES ? String(rest.cursor) : REST + randomUUID()
+    const cursor = bytes < REPLY_BYTES ? rest.cursor : REST + randomUUID()
     if (bytes >= REPLY_BYTES) {
       rests.set(cursor, rest)
       dropLater(rests, cursor, clock)
@@ -182,7 +190,7 @@ export const EXPORT_COMMAND: CommandRow = {
   group: 'server',
   categories: ['keyspace', 'dangerous'],
   summary:
-    'Returns the next cursor and a page of the entries of all databases: database, key, kind (`string`, `json` or `dump`), value (that of DUMP for collections), expiry in ms since 1970 (-1: none), and any tags. Strings before an entry, also in earlier replies, are the first parts of its value. A cursor that is no number is valid once, for 10 s, on the same member. The user must be allowed to read all keys.',
+    'Returns the next cursor and a page of the entries of all databases: database, key, kind (`string`, `json` or `dump`), value (that of DUMP for collections), expiry in ms since 1970 (-1: none), and any tags. Strings before an entry, also in earlier replies, are the first parts of its value. A cursor that is no number is valid once, for 10 s, on the same member. Unsharded databases are exported as of the first call, or a later call fails. The user must be allowed to read all keys.',
   since: '0.1.0',
   complexity: 'O(1) for a call, O(N) for a complete scan.',
   syntax: 'cursor',
