@@ -1,6 +1,9 @@
 /**
  * Backup files. The extension of a file selects its compression: `.zst` or `.gz`. Reading
  * recognises both by their first bytes. In a folder, each backup is a file whose name has its time.
+ *
+ * A cache that has lost its entries needs its last backup most. So an export without entries never
+ * takes the place of one with entries.
  */
 import { createReadStream, createWriteStream } from 'node:fs'
 import { readdir, rename, rm, stat } from 'node:fs/promises'
@@ -9,6 +12,7 @@ import { type Duplex, Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGunzip, createGzip, createZstdCompress, createZstdDecompress } from 'node:zlib'
 import { UsageError } from '../exit-code.ts'
+import { writeDumpMark } from './dump-line.ts'
 
 const NAME = /^jackdaw-\d{8}T\d{6}Z\.jsonl\.zst$/
 const PARTIAL = '.partial'
@@ -16,13 +20,17 @@ const PARTIAL = '.partial'
 const FILE_MODE = 0o600
 const GZIP = Buffer.of(0x1f, 0x8b)
 const ZSTD = Buffer.of(0x28, 0xb5, 0x2f, 0xfd)
+const EMPTY_EXPORT = Buffer.from(writeDumpMark({ export: 'begin' }) + writeDumpMark({ export: 'end', entries: 0 }))
 
 export async function isFolder(path: string): Promise<boolean> {
   return (await stat(path).catch(() => null))?.isDirectory() === true
 }
 
-/** Writes to a temporary file and renames it, so that `path` never contains a partial export. */
-export async function writeWhole(path: string, lines: AsyncIterable<string>): Promise<void> {
+/**
+ * Writes to a temporary file and renames it, so that `path` never contains a partial export. Throws
+ * `UsageError` if the export has no entries, unlike the file `previous`.
+ */
+export async function writeWhole(path: string, lines: AsyncIterable<string>, previous: string = path): Promise<void> {
   const partial = path + PARTIAL
   const compressor = path.endsWith('.zst') ? [createZstdCompress()] : path.endsWith('.gz') ? [createGzip()] : []
   try {
@@ -32,6 +40,9 @@ export async function writeWhole(path: string, lines: AsyncIterable<string>): Pr
     const file = createWriteStream(partial, { flags: 'wx', mode: FILE_MODE, flush: true })
     // Buffer only one page of the export at a time, because a page may have many megabytes.
     await pipeline([Readable.from(lines, { highWaterMark: 1 }), ...compressor, file])
+    const hasPrevious = ((await stat(previous).catch(() => null))?.size ?? 0) > 0
+    if (hasPrevious && (await isEmptyExport(partial)) && !(await isEmptyExport(previous)))
+      throw new UsageError(`there are no entries, so nothing was written: ${previous} stays the last backup`)
     await rename(partial, path)
   } catch (error) {
     await rm(partial, { force: true })
@@ -51,7 +62,7 @@ export async function writeToFolder(
 ): Promise<void> {
   const time = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, '')
   const name = `jackdaw-${time}.jsonl.zst`
-  await writeWhole(join(folder, name), lines)
+  await writeWhole(join(folder, name), lines, await lastBackupIn(folder))
   const names = await readdir(folder)
   // Also delete the partial files that earlier exports have left behind when they were killed.
   const interrupted = names.filter(
@@ -68,13 +79,30 @@ function exportsIn(names: readonly string[]): string[] {
     .reverse()
 }
 
-/** Opens a backup file. If `path` is a folder, opens the newest backup in it. */
+/** Whether the file is an intact export without entries. */
+async function isEmptyExport(path: string): Promise<boolean> {
+  const file = createReadStream(path)
+  const start = await peek(decompressed(file), EMPTY_EXPORT.length + 1).catch(() => null)
+  file.destroy()
+  return start?.first.equals(EMPTY_EXPORT) === true
+}
+
+/**
+ * Returns the path of the newest backup with entries, or else of the newest one. Version 0.3.0 has
+ * written empty backups after good ones.
+ */
+async function lastBackupIn(folder: string): Promise<string | undefined> {
+  const paths = exportsIn(await readdir(folder)).map((name) => join(folder, name))
+  for (const path of paths) if (!(await isEmptyExport(path))) return path
+  return paths[0]
+}
+
+/** Opens a backup file. If `path` is a folder, opens its newest backup with entries. */
 export async function openFile(
   path: string,
 ): Promise<{ readonly file: Readable & { readonly bytesRead: number }; readonly bytes: number }> {
-  const newest = (await isFolder(path)) ? exportsIn(await readdir(path))[0] : ''
-  if (newest === undefined) throw new UsageError(`the folder ${path} has no backup`)
-  const name = join(path, newest)
+  const name = (await isFolder(path)) ? await lastBackupIn(path) : path
+  if (name === undefined) throw new UsageError(`the folder ${path} has no backup`)
   const { size } = await stat(name)
   return { file: createReadStream(name, { highWaterMark: 1024 * 1024 }), bytes: size }
 }

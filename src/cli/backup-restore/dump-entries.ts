@@ -15,8 +15,8 @@ const MAX_LINE_BYTES = 300 * 1024 * 1024
 
 /**
  * Yields the entries of the input. At a malformed line or a missing end mark, throws `UsageError`
- * after yielding the earlier entries. `onLoss` is called for data in an RDB file that is not an
- * entry, such as functions.
+ * after yielding the earlier entries. An input without any line is an error too. `onLoss` is called
+ * for data in an RDB file that is not an entry, such as functions.
  */
 export async function* readEntries(
   input: AsyncIterable<Buffer>,
@@ -30,8 +30,10 @@ export async function* readEntries(
 async function* readExport(chunks: AsyncIterable<Buffer>): AsyncGenerator<DumpEntry, void, undefined> {
   let entries = 0
   let hasBegun = false
+  let isEmpty = true
   for await (const { text, number } of boundedLines(chunks, MAX_LINE_BYTES)) {
     if (text.trim() === '') continue
+    isEmpty = false
     const line = readDumpLine(text)
     if (typeof line === 'string') throw new UsageError(`line ${number}: ${line}`)
     if (!('export' in line)) {
@@ -45,6 +47,7 @@ async function* readExport(chunks: AsyncIterable<Buffer>): AsyncGenerator<DumpEn
     hasBegun = isBegin
     entries = 0
   }
+  if (isEmpty) throw new UsageError('the input is empty: the export has failed, or `kubectl exec` lacks -i')
   if (hasBegun)
     throw new UsageError('the end of the export is missing: it was interrupted, and has only a part of the entries')
 }

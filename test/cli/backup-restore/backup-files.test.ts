@@ -1,6 +1,7 @@
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { gzipSync } from 'node:zlib'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { openFile, writeToFolder, writeWhole } from '../../../src/cli/backup-restore/backup-files.ts'
@@ -25,6 +26,10 @@ const LINES = [
 
 async function* lines(): AsyncGenerator<string> {
   for (const line of LINES) yield line
+}
+
+async function* noEntries(): AsyncGenerator<string> {
+  yield LINES[0] + writeDumpMark({ export: 'end', entries: 0 })
 }
 
 async function* failing(): AsyncGenerator<string> {
@@ -118,6 +123,24 @@ test('a folder keeps its newest exports, and the last one is read', () =>
     await writeToFolder(folder, () => 2, nowMs, lines())
     assert.equal((await readdir(folder)).sort(), [nameOf(3), nameOf(5), 'notes'])
     assert.equal((await read((await openFile(folder)).file)).entries, ENTRIES)
+  }))
+
+test('an input without a line is an error, also if it is compressed', async () => {
+  for (const input of ['', '\n \n', gzipSync('')]) assert.match((await read(chunksOf(input))).error, 'input is empty')
+})
+
+test('an export without entries displaces no backup with entries', () =>
+  inFolder(async (folder) => {
+    const restored = async (): Promise<unknown> => read((await openFile(folder)).file)
+    for (const nowMs of [0, 1000]) await writeToFolder(folder, () => 1, nowMs, noEntries())
+    assert.equal(await restored(), { entries: [], error: '' })
+    await writeToFolder(folder, () => 1, 2000, lines())
+    const [good = ''] = await readdir(folder)
+    assert.match(String(await writeWhole(join(folder, good), noEntries()).catch(String)), 'stays the last backup')
+    await writeWhole(join(folder, good.replace('02Z', '03Z')), noEntries())
+    assert.match(String(await writeToFolder(folder, () => 1, 4000, noEntries()).catch(String)), `${good} stays`)
+    assert.is((await readdir(folder)).length, 2)
+    assert.equal(await restored(), { entries: ENTRIES, error: '' })
   }))
 
 test('a folder without exports is an error', () =>
