@@ -479,10 +479,10 @@ metrics:
     # -- Annotations of the ConfigMap, such as `grafana_folder: Caches`.
     annotations: {}
 
-# -- Annotations of the pods.
+# -- Annotations of the pods, also those of backups.
 podAnnotations: {}
 
-# -- Additional labels of the pods.
+# -- Additional labels of the pods, also those of backups.
 podLabels: {}
 
 # -- Security context of the pods. The defaults comply with the restricted Pod Security Standard. On

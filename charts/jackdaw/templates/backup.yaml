@@ -36,27 +36,7 @@ spec:
     spec:
       backoffLimit: 3
       template:
-        metadata:
-          labels:
-            {{- $labels | nindent 12 }}
-        spec:
-          restartPolicy: Never
-          automountServiceAccountToken: false
-          enableServiceLinks: false
-          {{- with include "jackdaw.imagePullSecrets" . }}
-          {{- . | nindent 10 }}
-          {{- end }}
-          securityContext:
-            {{- include "jackdaw.podSecurityContext" . | nindent 12 }}
-          containers:
-            - name: backup
-              image: {{ include "jackdaw.image" . | quote }}
-              {{- with .Values.image.pullPolicy }}
-              imagePullPolicy: {{ . }}
-              {{- end }}
-              securityContext:
-                {{- toYaml .Values.securityContext | nindent 16 }}
-              command: [jackdaw]
+        {{- include "jackdaw.backupPod" . | nindent 8 }}
               args:
                 - backup
                 - /backups
@@ -88,8 +68,6 @@ spec:
                 {{- . | nindent 16 }}
                 {{- end }}
                 {{- end }}
-              resources:
-                {{- toYaml $backup.resources | nindent 16 }}
               volumeMounts:
                 - name: backups
                   mountPath: /backups
@@ -111,6 +89,8 @@ spec:
             - name: tls
               secret:
                 secretName: {{ include "jackdaw.tlsSecret" . }}
+                # The secret of a public certificate has no ca.crt.
+                optional: true
                 items:
                   - key: ca.crt
                     path: ca.crt
@@ -121,12 +101,17 @@ spec:
                 secretName: {{ . }}
                 defaultMode: 0440
             {{- end }}
-          {{- with .Values.nodeSelector }}
-          nodeSelector:
-            {{- toYaml . | nindent 12 }}
-          {{- end }}
-          {{- with .Values.tolerations }}
-          tolerations:
-            {{- toYaml . | nindent 12 }}
-          {{- end }}
+{{- if not $backup.existingClaim }}
+{{- $spec := include "jackdaw.bindingJob" . }}
+---
+# Most storage classes bind a claim only when a pod uses it. Without this job, `helm install --wait`
+# would wait for the first backup. A job cannot be changed, so its name depends on its content.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-bind-{{ sha256sum $spec | trunc 5 }}
+  {{- include "jackdaw.metadata" (dict "root" .) | nindent 2 }}
+spec:
+  {{- $spec | nindent 2 }}
+{{- end }}
 {{- end }}

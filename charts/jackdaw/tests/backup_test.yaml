@@ -39,6 +39,25 @@ tests:
         documentIndex: 1
       - equal: { path: "spec.jobTemplate.spec.template.spec.containers[0].securityContext.readOnlyRootFilesystem", value: true }
         documentIndex: 1
+  - it: binds the new claim with a job
+    template: templates/backup.yaml
+    documentIndex: 2
+    set:
+      backup.enabled: true
+    asserts:
+      - isKind: { of: Job }
+      - matchRegex: { path: metadata.name, pattern: "^jackdaw-backup-bind-[0-9a-f]{5}$" }
+      - equal: { path: "spec.template.spec.volumes[0].persistentVolumeClaim.claimName", value: jackdaw-backup }
+  - it: gives its pods the labels and annotations of the other pods
+    template: templates/backup.yaml
+    documentIndex: 1
+    set:
+      backup.enabled: true
+      podLabels: { team: shop }
+      podAnnotations: { linkerd.io/inject: disabled }
+    asserts:
+      - isSubset: { path: spec.jobTemplate.spec.template.metadata.labels, content: { team: shop, app.kubernetes.io/name: jackdaw-backup } }
+      - equal: { path: spec.jobTemplate.spec.template.metadata.annotations, value: { linkerd.io/inject: disabled } }
   - it: can use an existing claim
     template: templates/backup.yaml
     set:
@@ -63,6 +82,7 @@ tests:
             - { name: JACKDAW_PASSWORD, valueFrom: { secretKeyRef: { name: saver, key: password } } }
       - contains: { path: "spec.jobTemplate.spec.template.spec.containers[0].args", content: --cert=/etc/jackdaw/client/tls.crt }
       - equal: { path: "spec.jobTemplate.spec.template.spec.volumes[1].secret.items", value: [{ key: ca.crt, path: ca.crt }] }
+      - equal: { path: "spec.jobTemplate.spec.template.spec.volumes[1].secret.optional", value: true }
   - it: rejects a backup that could not log in
     template: templates/statefulset.yaml
     set:
