@@ -20,6 +20,10 @@ nameOverride: ""
 # application if it does not contain it.
 fullnameOverride: ""
 
+# -- ID that members and their volumes must share. Empty: `NAMESPACE.NAME`. Set the original ID to
+# use volumes that were restored into another namespace. Never change it in a running release.
+clusterId: ""
+
 # -- Labels of all objects and pods, except the claims of `persistence`.
 commonLabels: {}
 

@@ -631,7 +631,10 @@ function checkHeader(buffer: Buffer, file: string, owner: Owner): number {
   if (found === null) return 0
   const { clusterId, name, unshardedDatabases = 0 } = found
   if (clusterId !== owner.clusterId)
-    throw new Error(`the data belongs to the cluster '${clusterId}', not to '${owner.clusterId}'`)
+    throw new Error(
+      `the data belongs to the cluster '${clusterId}', not to '${owner.clusterId}': ` +
+        `if it was restored here on purpose, set clusterId=${clusterId}`,
+    )
   if (name !== owner.name)
     throw new Error(
       `the data belongs to the member '${name}', not to '${owner.name}': set the name, or use another folder`,

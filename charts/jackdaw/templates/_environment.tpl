@@ -17,7 +17,11 @@
     fieldRef:
       fieldPath: metadata.namespace
 - name: JACKDAW_CLUSTER_ID
+  {{- with .Values.clusterId }}
+  value: {{ quote . }}
+  {{- else }}
   value: $(JACKDAW_KUBERNETES_NAMESPACE).{{ include "jackdaw.fullname" . }}
+  {{- end }}
 - name: JACKDAW_DISCOVERY
   value: {{ .Values.discovery }}
 {{- if eq .Values.discovery "kubernetes" }}

@@ -27,6 +27,14 @@ tests:
           content:
             name: JACKDAW_CLUSTER_ID
             value: $(JACKDAW_KUBERNETES_NAMESPACE).sessions-jackdaw
+  - it: takes the cluster ID of restored volumes
+    template: templates/statefulset.yaml
+    set:
+      clusterId: shop.jackdaw
+    asserts:
+      - contains:
+          path: spec.template.spec.containers[0].env
+          content: { name: JACKDAW_CLUSTER_ID, value: shop.jackdaw }
   - it: creates no service account if one is given
     template: templates/serviceaccount.yaml
     set:
