@@ -30,6 +30,7 @@ import { nodeCut } from './scenarios/node-cut.ts'
 import { drained, nodeCrashed } from './scenarios/nodes.ts'
 import { primaryService } from './scenarios/primary-service.ts'
 import { rolledAsStore, rolledWithReplicaReads } from './scenarios/profiles.ts'
+import { queueRestored } from './scenarios/queue.ts'
 import { resized } from './scenarios/resize.ts'
 import { rolledOnManyKeys, rolledOnTheList, rolledUnderWrites } from './scenarios/roll.ts'
 import { scaled } from './scenarios/scale.ts'
@@ -83,6 +84,7 @@ const SCENARIOS: readonly Scenario[] = [
   scaledToZero,
   volumesAdded,
   backupRestored,
+  queueRestored,
   autoscaled,
 ]
 const CONNECTIONS = 12

@@ -108,11 +108,11 @@ export async function spread(context: Context): Promise<void> {
   await requireKeys(client, 'after they were written')
 }
 
-async function podNodes(kube: Kube): Promise<readonly string[]> {
+export async function podNodes(kube: Kube): Promise<readonly string[]> {
   return Promise.all((await kube.pods()).map((pod) => kube.nodeOf(pod)))
 }
 
-async function schedulableNodes(): Promise<readonly string[]> {
+export async function schedulableNodes(): Promise<readonly string[]> {
   const { items } = JSON.parse(await run('kubectl', ['get', 'nodes', '--output', 'json'])) as {
     readonly items: readonly Node[]
   }

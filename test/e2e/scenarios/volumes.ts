@@ -22,12 +22,17 @@ async function deleteAll(kube: Kube, ...options: string[]): Promise<void> {
   await kube.settled(120)
 }
 
-async function runJob(kube: Kube, name: string, change: (job: string) => string): Promise<string> {
+/** Turns the manifest of a backup job into that of a restore. */
+export function toRestore(job: string): string {
+  return job.replace(/- backup$/m, '- restore').replace(/.*--keep=.*\n/, '')
+}
+
+export async function runJob(kube: Kube, name: string, change: (job: string) => string): Promise<string> {
   const job = await kube.kubectl([
     'create',
     'job',
     name,
-    '--from=cronjob/jackdaw-backup',
+    `--from=cronjob/${kube.name}-backup`,
     '--dry-run=client',
     '--output=yaml',
   ])
@@ -98,13 +103,12 @@ export const backupRestored: Scenario = {
     await withRelease(context, NAMESPACE, {}, async (release) => {
       const { kube, client } = release
       await writeKeys(client)
-      await release.beginUpgrade(volumeValues('backup', settings))
+      await release.upgrade(volumeValues('backup', settings))
       note('log of the backup', await runJob(kube, 'backup', (job) => job))
       await deleteAll(kube, '--grace-period=1')
       await release.reachable()
       const missing = await countMissingKeys(client, 'after all pods were killed')
       if (missing < KEY_COUNT / 2) throw new Error(`the cache was not emptied: ${missing} keys are missing`)
-      const toRestore = (job: string): string => job.replace(/- backup$/m, '- restore').replace(/.*--keep=.*\n/, '')
       note('log of the restore', await runJob(kube, 'restore', toRestore))
       note('keys checked after the restore', await requireKeys(client, 'after the restore'))
     })
