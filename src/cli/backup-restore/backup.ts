@@ -8,7 +8,7 @@
 import { type JackdawClient, type Reply, ServerError } from '../../../packages/client/src/index.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { isUnknownCommand } from '../foreign-server.ts'
-import { type DumpEntry, writeDumpLine, writeDumpMark } from './dump-line.ts'
+import { type DumpEntry, writeDumpLines, writeDumpMark } from './dump-line.ts'
 import type { Export, ExportPage } from './export-page.ts'
 import { exportCluster, exportServer, type OpenClient } from './foreign-export.ts'
 import type { OnLoss } from './losses.ts'
@@ -47,7 +47,7 @@ export async function* dumpLines(
   yield writeDumpMark({ export: 'begin' })
   for await (const { entries, done } of pages) {
     exported += entries.length
-    yield entries.map(writeDumpLine).join('')
+    yield* writeDumpLines(entries)
     onPage(exported, done)
   }
   yield writeDumpMark({ export: 'end', entries: exported })

@@ -12,6 +12,8 @@
  * file with the begin line but without the end line is from an interrupted export. Files of other
  * programs may omit both lines.
  */
+import { isUtf8 } from 'node:buffer'
+import { StringDecoder } from 'node:string_decoder'
 import { refusalOfTags } from '../../model/tags.ts'
 import { fromJsonBytes, toJsonBytes } from '../json-bytes.ts'
 
@@ -32,6 +34,7 @@ export type DumpMark = { readonly export: 'begin' } | { readonly export: 'end'; 
 
 const KINDS = ['string', 'json', 'dump'] as const
 const FIELDS = new Set(['key', 'value', 'kind', 'expiresAtMs', 'database', 'tags'])
+const PIECE_BYTES = 256 * 1024
 
 /**
  * Redis stores expiry times with 63 bits. Clamps such a time to the integers that JavaScript
@@ -52,6 +55,29 @@ export function writeDumpLine({ key, value, kind, expiresAtMs, database, tags = 
     ...(tags.length === 0 ? {} : { tags: tags.map(toJsonBytes) }),
   }
   return `${JSON.stringify(line)}\n`
+}
+
+/**
+ * Yields the lines of the entries, those of large values in pieces. Such a line would take several
+ * times the memory of its value, and `kubectl exec` shares the memory of a member.
+ */
+export function* writeDumpLines(entries: readonly DumpEntry[]): Generator<string, void, undefined> {
+  let text = ''
+  for (const entry of entries) {
+    const { value } = entry
+    if (value.length <= PIECE_BYTES) {
+      text += writeDumpLine(entry)
+      continue
+    }
+    const [head, tail] = writeDumpLine({ ...entry, value: Buffer.of() }).split(',"value":""')
+    const isText = isUtf8(value)
+    const decoder = new StringDecoder(isText ? 'utf8' : 'base64')
+    yield `${text}${head},"value":${isText ? '"' : '{"$base64":"'}`
+    for (let at = 0; at < value.length; at += PIECE_BYTES)
+      yield JSON.stringify(decoder.write(value.subarray(at, at + PIECE_BYTES))).slice(1, -1)
+    text = `${decoder.end()}${isText ? '"' : '"}'}${tail}`
+  }
+  yield text
 }
 
 export function writeDumpMark(mark: DumpMark): string {

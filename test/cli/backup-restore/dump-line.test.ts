@@ -1,6 +1,11 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { readDumpLine, writeDumpLine, writeDumpMark } from '../../../src/cli/backup-restore/dump-line.ts'
+import {
+  readDumpLine,
+  writeDumpLine,
+  writeDumpLines,
+  writeDumpMark,
+} from '../../../src/cli/backup-restore/dump-line.ts'
 
 const test = suite('cli: dump line')
 
@@ -64,6 +69,15 @@ test('the error for a malformed line does not contain the line', () => {
     assert.match(answer as string, complaint)
     assert.not.match(answer as string, 'secret')
   }
+})
+
+test('the pieces of large values are short, and add up to the same lines', () => {
+  const values = [Buffer.from(`${'€'.repeat(200_000)}"\n`), Buffer.of(1), Buffer.alloc(600_001, 0xfe)]
+  const key = Buffer.from(',"value":""')
+  const entries = values.map((value) => ({ key, value, kind: 'string' as const, expiresAtMs: 7, database: 1 }))
+  const pieces = [...writeDumpLines(entries)]
+  assert.ok(pieces.every(({ length }) => length < 400_000))
+  assert.ok(pieces.join('') === entries.map(writeDumpLine).join(''))
 })
 
 test.run()
