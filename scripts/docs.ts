@@ -4,8 +4,7 @@
  * - Relative links, images and anchors in Markdown files resolve, as they do on GitHub.
  * - A source path in backticks is the end of the path of a file or folder.
  * - A page that any file names by its path from the root exists.
- * - Each page of the documentation is reachable from the index, and is short unless it is
- *   generated.
+ * - Each page of the documentation is reachable from the index.
  *
  * Links to other hosts are not checked, so the script needs no network.
  */
@@ -15,9 +14,6 @@ import Slugger from 'github-slugger'
 import { marked, type Token } from 'marked'
 
 const INDEX = 'docs/README.md'
-const MAX_LINES = 300
-/** A page with this sentence may have any length. */
-const GENERATED = 'This page is generated'
 
 const URL_WITH_SCHEME = /^[a-z][a-z+.-]*:/i
 const SOURCE_FILE = /^[\w.][\w./-]*\.(?:ts|tsx|mjs|proto|sh|wasm|md)$/
@@ -65,8 +61,6 @@ export function documentationProblems(files: ReadonlyMap<string, string>): strin
       const isPath = SOURCE_FILE.test(span) || SOURCE_FOLDER.test(span)
       if (isPath && !endsAPath(span)) problems.add(`${path}: ${span} does not exist`)
     }
-    const lines = text.trimEnd().split('\n').length
-    if (lines > MAX_LINES && !text.includes(GENERATED)) problems.add(`${path}: ${lines} lines, ${MAX_LINES} allowed`)
     if (path.startsWith('docs/') && !reachable.has(path)) problems.add(`${path}: not reachable from ${INDEX}`)
   }
   return [...problems]

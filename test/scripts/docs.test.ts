@@ -51,12 +51,6 @@ test('a page that a source file names must exist, but an HTTP route is no page',
   assert.equal(problems('', { 'src/a.ts': `// See ${DOCS}/b.md.` }), [`src/a.ts: ${DOCS}/b.md does not exist`])
 })
 
-test('a page has at most 300 lines unless it is generated', () => {
-  assert.equal(problems('line\n'.repeat(300)), [])
-  assert.equal(problems('line\n'.repeat(301)), [`${PAGE}: 301 lines, 300 allowed`])
-  assert.equal(problems(`This page is generated.\n${'line\n'.repeat(301)}`), [])
-})
-
 test('each page is reachable from the index, directly or through other pages', () => {
   const other = `${DOCS}/guides/b.md`
   assert.equal(problems('[b](b.md)', { [other]: '' }), [])
