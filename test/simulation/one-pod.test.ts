@@ -129,8 +129,9 @@ test('the first write of a new store is confirmed only when its electorate is re
 test('a new store answers writes that change nothing, and WAIT counts no replica', async () => {
   const resp = new SimulatedResp({ nodes: 1, seed: 1, replicas: 2, node: { ...STORE, ...CONFIRMED } })
   const say = await resp.connect(A)
-  assert.equal([await say('LPOP jobs'), await say('RPUSH jobs a'), await say('WAIT 1 100')], ['$-1', ':1', ':0'])
+  const replies = [await say('LPOP jobs'), await say('RPUSH jobs a'), await say('WAIT 1 100')]
   await resp.close()
+  assert.equal(replies, ['$-1', ':1', ':0'])
 })
 
 test('a single member does not confirm alone without Kubernetes, or in a cache', () => {
