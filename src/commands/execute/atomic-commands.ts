@@ -202,6 +202,7 @@ export class AtomicCommands {
         stores: commands.some(
           ({ command, script }) => command.row.flags.includes('denyoom') || script?.readOnly === false,
         ),
+        isReadOnly: !writes,
         ack: writes ? session.ack : AckMode.Local,
         requester: session,
         room,
@@ -233,7 +234,6 @@ export class AtomicCommands {
         },
       },
       requestBytes,
-      writes,
     )
   }
 

@@ -195,18 +195,15 @@ export class RequestOrder {
   }
 
   /** Like `Cache.atomically`. `bytes` is the approximate size of the encoded request. */
-  atomically(request: AtomicRequest, bytes: number, writes: boolean): void {
+  atomically(request: AtomicRequest, bytes: number): void {
     const { cache } = this.#session
     const begin: BeginUnit = (done, unit) =>
-      cache.atomically(
-        { ...request, isReadOnly: !writes, done, room: this.isClosed ? null : (request.room ?? null) },
-        unit,
-      )
+      cache.atomically({ ...request, done, room: this.isClosed ? null : (request.room ?? null) }, unit)
     const slots = request.keys.map((key) => slotIn(cache.database, key))
     for (const key of request.storedKeys ?? []) slots.push(slotOf(key))
     const slot = this.#expected === null ? null : onlySlot(slots)
     if (slot === null) this.#alone(begin, request.done)
-    else this.#unit(slot, bytes, writes, request.ack, begin, request.done)
+    else this.#unit(slot, bytes, !request.isReadOnly, request.ack, begin, request.done)
   }
 
   /** Lets the requests proceed that have waited for a command whose own are now answered. */

@@ -331,6 +331,7 @@ export class ScriptRunner implements Scripts {
         // unsharded database are in one slot.
         keys: keys.length === 0 ? [NO_BYTES] : keys,
         stores: !script.readOnly,
+        isReadOnly: readOnly,
         ack: script.readOnly ? AckMode.Local : session.ack,
         requester: session,
         room,
@@ -353,7 +354,6 @@ export class ScriptRunner implements Scripts {
         },
       },
       bytes,
-      !readOnly,
     )
   }
 
