@@ -2,7 +2,7 @@
  * `npm run bench`: measures the tables of the documentation, see docs/concepts/benchmarks.md. Each
  * server is started on a free port and ended afterwards.
  *
- * `--rounds N` sets the number of rounds (5), except for the programs of `programs.ts`.
+ * `--rounds N` sets the number of rounds (5), except for `scale`.
  * `--only` takes a comma-separated list of the names in `FIGURES`. `--report FILE` is the input of
  * `kubernetes` and `scenarios`. `--store-mib N` sets the size of each store in `millions` (1400).
  * `--traces FOLDER` has further traces for `misses`.
@@ -16,7 +16,7 @@ import { parseArgs } from 'node:util'
 import { whyNoNetwork } from '../test/support/namespaces.ts'
 import { measureApplications } from './applications/index.ts'
 import { measureCacheAside } from './cache-aside.ts'
-import { measureAck, measureFailovers, measureStops } from './cluster/index.ts'
+import { measureFailovers, measureStops } from './cluster/index.ts'
 import { measureLatency } from './cluster/latency.ts'
 import { measureHostile } from './hostile.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
@@ -35,15 +35,14 @@ import {
 } from './machine.ts'
 import { measureMemory } from './memory.ts'
 import { measureMisses } from './misses/index.ts'
-import { measurePersistence } from './persistence.ts'
 import { measureHour } from './production/hour.ts'
 import { measurePaced } from './production/paced.ts'
 import { measureAway, measureMillions, measureQuota } from './production/restarts.ts'
 import { measureRoundTrips } from './production/round-trips.ts'
-import { measureProgram } from './programs.ts'
 import { type Section, sectionText, withReport, wrapped } from './report.ts'
 import { measureResp } from './resp.ts'
 import type { Plan } from './rounds.ts'
+import { measureScale } from './scale-section.ts'
 import { goServer, jackdaw, memcached, nginx, valkeyServer } from './servers.ts'
 import { measureMembers } from './three-members.ts'
 
@@ -107,14 +106,6 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | null>>>
     return options.report === undefined ? null : scenarioSection(options.report)
   },
 
-  async persistence(plan) {
-    if (!has('redis-benchmark')) return null
-    const { installed, notes } = installedRivals('valkey-server')
-    const own = [jackdaw('resp'), jackdaw('resp', MAX_MEMORY_MIB, true)] as const
-    const pairs = installed.has('valkey-server') ? [own, [valkeyServer(), valkeyServer(0, true)] as const] : [own]
-    return measurePersistence(plan, pairs, notes)
-  },
-
   async wait(plan) {
     const { installed, notes } = installedRivals('valkey-server')
     const valkey = installed.has('valkey-server') ? [valkeyServer(MAX_MEMORY_MIB)] : []
@@ -139,10 +130,6 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | null>>>
     return hasNetwork() ? measureLatency() : null
   },
 
-  async ack(plan) {
-    return hasNetwork() ? measureAck(plan.quick) : null
-  },
-
   async failover(plan) {
     return hasNetwork() ? measureFailovers(plan.quick) : null
   },
@@ -151,11 +138,7 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | null>>>
     return hasNetwork() ? measureStops(plan.quick) : null
   },
 
-  async sizes(plan) {
-    return has('valkey-server') ? measureProgram('sizes', plan) : null
-  },
-
-  scale: (plan) => measureProgram('scale', plan),
+  scale: measureScale,
 }
 
 /** The benchmarks of each section of the page. */
@@ -174,13 +157,10 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   'bench memory': { page: MAIN_PAGE, names: ['memory'] },
   'bench latency': { page: FAILURES_PAGE, names: ['latency'] },
   'bench members': { page: MAIN_PAGE, names: ['members'] },
-  'bench ack': { page: MAIN_PAGE, names: ['ack'] },
   'bench failover': { page: FAILURES_PAGE, names: ['failover'] },
   'bench stop': { page: FAILURES_PAGE, names: ['stop'] },
   'bench wait': { page: MAIN_PAGE, names: ['wait'] },
-  'bench persistence': { page: MAIN_PAGE, names: ['persistence'] },
   'bench scale': { page: 'docs/concepts/scaling.md', names: ['scale'] },
-  'bench sizes': { page: 'docs/operating/sizing.md', names: ['sizes'] },
   'bench large': { page: 'docs/operating/sizing.md', names: ['large'] },
   'bench misses': { page: 'docs/concepts/eviction.md', names: ['misses'] },
   'bench hostile': { page: 'docs/operating/sizing.md', names: ['hostile'] },

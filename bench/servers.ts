@@ -22,22 +22,12 @@ const MAX_MEMORY_MIB = 4096
 export type Flags = Readonly<Record<string, string | number>>
 type MemberPorts = [http: number, resp: number, admin: number]
 
-/**
- * `client` selects the measured protocol. The other protocol servers also listen.
- * `isPersistent`: with a data directory.
- */
-export function jackdaw(
-  client: 'resp' | 'http',
-  maxMemoryMib: number = MAX_MEMORY_MIB,
-  isPersistent: boolean = false,
-): Subject {
+/** `client` selects the measured protocol. The other protocol servers also listen. */
+export function jackdaw(client: 'resp' | 'http', maxMemoryMib: number = MAX_MEMORY_MIB): Subject {
   return {
-    name: isPersistent ? 'Jackdaw, on disk' : 'Jackdaw',
+    name: 'Jackdaw',
     async start() {
-      const flags = {
-        'max-memory-bytes': `${maxMemoryMib}MiB`,
-        ...(isPersistent ? { 'data-dir': temporaryFolder('data') } : {}),
-      }
+      const flags = { 'max-memory-bytes': `${maxMemoryMib}MiB` }
       return startMember(client, (await freePorts(3)) as MemberPorts, flags)
     },
   }

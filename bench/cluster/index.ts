@@ -3,7 +3,6 @@ import type { Section } from '../report.ts'
 import { measureFailover } from './failover.ts'
 import type { Figure } from './figure.ts'
 import { measurePlannedStop } from './planned-stop.ts'
-import { measureReplicationLag } from './replication-lag.ts'
 
 export async function measureFailovers(quick: boolean): Promise<Section> {
   return section('Failover', await measureFailover(quick))
@@ -11,10 +10,6 @@ export async function measureFailovers(quick: boolean): Promise<Section> {
 
 export async function measureStops(quick: boolean): Promise<Section> {
   return section('Planned stop', await measurePlannedStop(quick))
-}
-
-export async function measureAck(quick: boolean): Promise<Section> {
-  return section('Waiting for a replica', await measureReplicationLag(quick))
 }
 
 function section(title: string, figures: readonly Figure[]): Section {
