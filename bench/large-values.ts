@@ -1,6 +1,6 @@
 /**
  * Measures the memory that members need beside their store while they serve values of 1 MB: the
- * table "Large values" of docs/operating/sizing.md. Each run starts new members, because the kernel
+ * table "Memory for large values" of RESULTS.md. Each run starts new members, because the kernel
  * keeps one peak for each process.
  */
 import { once } from 'node:events'

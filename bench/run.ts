@@ -12,6 +12,7 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
+import { dirname, relative } from 'node:path'
 import { parseArgs } from 'node:util'
 import { whyNoNetwork } from '../test/support/namespaces.ts'
 import { measureApplications } from './applications/index.ts'
@@ -47,7 +48,7 @@ import { goServer, jackdaw, memcached, nginx, valkeyServer } from './servers.ts'
 import { measureMembers } from './three-members.ts'
 
 const MAIN_PAGE = 'docs/concepts/benchmarks.md'
-const FAILURES_PAGE = 'docs/operating/failures.md'
+const RESULTS_PAGE = 'bench/RESULTS.md'
 const PIPELINES_PAGE = 'docs/concepts/pipelines.md'
 const DEFAULT_ROUNDS = 5
 const MOST_ROUNDS = 100
@@ -148,22 +149,22 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   'bench paced': { page: MAIN_PAGE, names: ['paced'] },
   'bench applications': { page: PIPELINES_PAGE, names: ['applications'] },
   'bench millions': { page: 'docs/concepts/scaling.md', names: ['millions'] },
-  'bench away': { page: FAILURES_PAGE, names: ['away'] },
+  'bench away': { page: RESULTS_PAGE, names: ['away'] },
   'bench trips': { page: PIPELINES_PAGE, names: ['trips'] },
-  'bench quota': { page: 'docs/operating/sizing.md', names: ['quota'] },
-  'bench hour': { page: 'docs/operating/sizing.md', names: ['hour'] },
+  'bench quota': { page: RESULTS_PAGE, names: ['quota'] },
+  'bench hour': { page: RESULTS_PAGE, names: ['hour'] },
   'bench kubernetes': { page: MAIN_PAGE, names: ['kubernetes'] },
   'bench scenarios': { page: 'docs/internals/kubernetes-tests.md', names: ['scenarios'] },
   'bench memory': { page: MAIN_PAGE, names: ['memory'] },
-  'bench latency': { page: FAILURES_PAGE, names: ['latency'] },
+  'bench latency': { page: RESULTS_PAGE, names: ['latency'] },
   'bench members': { page: MAIN_PAGE, names: ['members'] },
-  'bench failover': { page: FAILURES_PAGE, names: ['failover'] },
-  'bench stop': { page: FAILURES_PAGE, names: ['stop'] },
+  'bench failover': { page: RESULTS_PAGE, names: ['failover'] },
+  'bench stop': { page: RESULTS_PAGE, names: ['stop'] },
   'bench wait': { page: MAIN_PAGE, names: ['wait'] },
   'bench scale': { page: 'docs/concepts/scaling.md', names: ['scale'] },
-  'bench large': { page: 'docs/operating/sizing.md', names: ['large'] },
+  'bench large': { page: RESULTS_PAGE, names: ['large'] },
   'bench misses': { page: 'docs/concepts/eviction.md', names: ['misses'] },
-  'bench hostile': { page: 'docs/operating/sizing.md', names: ['hostile'] },
+  'bench hostile': { page: RESULTS_PAGE, names: ['hostile'] },
 }
 
 const { values: options } = parseArgs({
@@ -231,7 +232,7 @@ function circumstances(part: string, names: readonly string[], page: string): st
   const machine = describeMachine()
   const date = new Date().toISOString().slice(0, 10)
   const [introduction = ''] = readFileSync(new URL(`../${MAIN_PAGE}`, import.meta.url), 'utf8').split('<!--')
-  const same = page === MAIN_PAGE ? '' : ' ([machine](../concepts/benchmarks.md))'
+  const same = page === MAIN_PAGE ? '' : ` ([machine](${relative(dirname(page), MAIN_PAGE)}))`
   const isSame = introduction.replaceAll('\n', ' ').includes(machine)
   const when = `\`npm run bench -- ${flags.join(' ')}\`, commit ${commit}, ${date}${isSame ? same : `: ${machine}`}`
   if (isFromReport) return wrapped(`${when}.`)
