@@ -7,8 +7,7 @@
  * five minutes, so that errors of a watch do not last.
  *
  * The informer of the client library is not used. Errors other than 410 end it, an exception of a
- * listener ends the process, stopping it may leak a watch, and it does not notice a dead
- * connection.
+ * listener ends the process, and stopping it may leak a watch.
  *
  * List and watch never run at the same time. A list that is older than an event would miss a new
  * pod, which would then look deleted. The listener gets only complete lists.

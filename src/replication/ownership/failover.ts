@@ -539,7 +539,7 @@ export class Failover {
       partition === 'refuse'
         ? quorum === 'most' && (!isUnused || known?.hasQuorum === true)
         : !isUnused && (isNew ? !isAnyUnknown : quorum === 'most' && !round.silent)
-    return { known, copy: own?.copy ?? null, hasQuorum, isLost: !isNew && (choice.isLost || own !== best) }
+    return { known, copy: own?.copy ?? null, hasQuorum, isLost: !isNew && choice.isLost }
   }
 
   #chooseForStore(slot: number, offers: Offer[], verdict: Verdict, circumstances: Circumstances): Choice | Wait {
