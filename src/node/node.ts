@@ -33,14 +33,12 @@ import {
   type Swim,
 } from '../membership/index.ts'
 import { NO_PORTS, type ProtocolPorts } from '../model/client-ports.ts'
-import { type Entry, NEVER } from '../model/entry.ts'
 import { HybridClock } from '../model/hybrid-clock.ts'
 import { RULE_MS } from '../model/invalidation-rule.ts'
 import type { KeySampler } from '../model/key-sampler.ts'
 import { isLive } from '../model/member-state.ts'
 import { FEATURE_LEVEL, PROTOCOL_MAX, PROTOCOL_MIN } from '../model/peer-protocol.ts'
 import { setUnshardedDatabases, slotOf, UNSHARDED_SLOT } from '../model/slot.ts'
-import { databaseOf, LEASES } from '../model/stored-key.ts'
 import { TimeHistory } from '../model/time-history.ts'
 import { type PeerIdentity, Replication, type ReplicationStats, TICK_MS } from '../replication/index.ts'
 import {
@@ -258,14 +256,14 @@ export class Node {
         agedMs: (_nowMs, ageMs) => history.earliestMs(clock.now(), ageMs),
         leadMs: () => this.#hybrid.leadMs,
         onTagInvalidated: (entry, slot) => {
-          this.#noteRemoval(entry)
+          this.#removed.addEntry(entry, this.#hybrid)
           this.#replication.onEntryInvalidated(entry, slot)
         },
         reservedBytes: this.#removed.bytes,
-        onInvalidated: (entry) => this.#noteInvalidation(entry),
+        onInvalidated: (entry) => this.#removed.addInvalidated(entry, this.#store.rules, this.#hybrid),
         onAccess: (entry, slot, accessMark) => this.#replication.onEntryRead(entry, slot, accessMark),
         onDrop: (entry, slot, reason) => {
-          this.#noteRemoval(entry)
+          this.#removed.addEntry(entry, this.#hybrid)
           this.#replication.onEntryDropped(entry, slot, reason === 'evicted')
         },
       },
@@ -290,7 +288,7 @@ export class Node {
           this.#cache.routesChanged()
           this.#serviceLabel.reviewPrimary()
         },
-        replicaDropped: (entry) => this.#noteRemoval(entry),
+        replicaDropped: (entry) => this.#removed.addEntry(entry, this.#hybrid),
         conflicted: ({ key, keyStart, keyEnd }) =>
           this.#removed.add(key, keyStart, keyEnd, 'conflict', this.#hybrid.stampMs()),
         tablePublished: (tableVersion) => this.#membership.updateMeta({ tableVersion }),
@@ -563,34 +561,6 @@ export class Node {
   /** The inner parts of this member. Only the simulation reads them, to check its invariants. */
   get internals(): { readonly replication: Replication; readonly membership: Swim; readonly store: Store } {
     return { replication: this.#replication, membership: this.#membership, store: this.#store }
-  }
-
-  /**
-   * Records why and when an entry was removed, so that a later miss of its key can be explained.
-   * The time is that of the hybrid logical clock.
-   */
-  #noteRemoval({ key, keyStart, keyEnd, tombstone, expiresAtMs, isTagInvalidated, ms }: Entry): void {
-    if (databaseOf(key, keyStart) === LEASES) return
-    const hybrid = this.#hybrid
-    const isExpired = expiresAtMs !== NEVER && expiresAtMs <= hybrid.physicalMs()
-    if (isTagInvalidated) this.#removed.add(key, keyStart, keyEnd, 'invalidated', hybrid.stampMs())
-    else if (!tombstone && isExpired) this.#removed.add(key, keyStart, keyEnd, 'expired', expiresAtMs + hybrid.leadMs)
-    else if (!tombstone) this.#removed.add(key, keyStart, keyEnd, 'evicted', hybrid.stampMs())
-    else this.#removed.add(key, keyStart, keyEnd, 'deleted', ms)
-  }
-
-  /**
-   * Records that an invalidation has removed the entry, so that a later miss of its key can be
-   * explained. Entries that a database flush has removed are not recorded, because there are so
-   * many that they would displace all other records. Their misses can be explained from the time of
-   * the flush.
-   */
-  #noteInvalidation(entry: Entry): void {
-    const { key, keyStart, keyEnd, ms } = entry
-    const { rules } = this.#store
-    if (ms <= rules.databaseMs(databaseOf(key, keyStart))) return
-    if (entry.tombstone) this.#noteRemoval(entry)
-    else this.#removed.add(key, keyStart, keyEnd, 'invalidated', rules.highest.ms)
   }
 
   #identity(): PeerIdentity {

@@ -9,9 +9,13 @@
  */
 
 import type { Bytes } from '../lib/bytes.ts'
+import { type Entry, NEVER } from '../model/entry.ts'
+import type { HybridClock } from '../model/hybrid-clock.ts'
 import type { Removal } from '../model/removal-reason.ts'
+import { databaseOf, LEASES } from '../model/stored-key.ts'
 import { HalfSipHash } from './indexes/half-sip-hash.ts'
 import { REMOVED_SHARE } from './options.ts'
+import type { Store } from './store.ts'
 
 /** The reasons for a removal that are recorded key by key, unlike a flush or the loss of a slot. */
 const REASONS = ['evicted', 'expired', 'deleted', 'invalidated', 'conflict'] as const
@@ -68,6 +72,32 @@ export class RemovedKeys {
     }
     words[oldest] = hash
     words[oldest + 1] = Math.max(1, Math.floor((ms - this.#sinceMs) / 1000)) * REASON_CODES + REASONS.indexOf(reason)
+  }
+
+  /**
+   * Records why and when an entry was removed, so that a later miss of its key can be explained.
+   * The time is that of the hybrid logical clock.
+   */
+  addEntry({ key, keyStart, keyEnd, tombstone, expiresAtMs, isTagInvalidated, ms }: Entry, hybrid: HybridClock): void {
+    if (databaseOf(key, keyStart) === LEASES) return
+    const isExpired = expiresAtMs !== NEVER && expiresAtMs <= hybrid.physicalMs()
+    if (isTagInvalidated) this.add(key, keyStart, keyEnd, 'invalidated', hybrid.stampMs())
+    else if (!tombstone && isExpired) this.add(key, keyStart, keyEnd, 'expired', expiresAtMs + hybrid.leadMs)
+    else if (!tombstone) this.add(key, keyStart, keyEnd, 'evicted', hybrid.stampMs())
+    else this.add(key, keyStart, keyEnd, 'deleted', ms)
+  }
+
+  /**
+   * Records that an invalidation has removed the entry, so that a later miss of its key can be
+   * explained. Entries that a database flush has removed are not recorded, because there are so
+   * many that they would displace all other records. Their misses can be explained from the time of
+   * the flush.
+   */
+  addInvalidated(entry: Entry, rules: Store['rules'], hybrid: HybridClock): void {
+    const { key, keyStart, keyEnd, ms } = entry
+    if (ms <= rules.databaseMs(databaseOf(key, keyStart))) return
+    if (entry.tombstone) this.addEntry(entry, hybrid)
+    else this.add(key, keyStart, keyEnd, 'invalidated', rules.highest.ms)
   }
 
   /**
