@@ -8,7 +8,9 @@ COPY packages/client/package.json packages/client/
 COPY packages/console/package.json packages/console/
 # No install scripts, because the package `node` would download another copy of Node.
 RUN npm ci --ignore-scripts --no-audit --no-fund
-COPY scripts/bundle.ts scripts/
+COPY LICENSE ./
+COPY scripts/bundle.ts scripts/licenses.ts scripts/
+COPY scripts/licenses scripts/licenses
 COPY proto proto
 COPY packages packages
 COPY src src

@@ -7,6 +7,7 @@
 import { chmodSync, cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { build, type Plugin } from 'esbuild'
+import { copyLicenses } from './licenses.ts'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 /** Tests name another folder for `dist`. */
@@ -29,7 +30,9 @@ const tracingBeside: Plugin = {
 }
 
 rmSync(dist, { recursive: true, force: true })
-const { warnings } = await build({
+const { warnings, metafile } = await build({
+  absWorkingDir: root,
+  metafile: true,
   entryPoints: {
     main: `${root}/src/main.ts`,
     tracing: `${root}/src/observability/tracing.ts`,
@@ -57,4 +60,16 @@ const swaggerUi = `${root}/node_modules/@fastify/swagger-ui/static`
 for (const name of ['swagger-ui-bundle.js', 'swagger-ui.css', 'favicon-32x32.png'])
   cpSync(`${swaggerUi}/${name}`, `${dist}/swagger-ui/${name}`)
 cpSync(`${root}/packages/console/dist`, `${dist}/console`, { recursive: true })
+
+const { dependencies } = JSON.parse(readFileSync(`${root}/packages/console/package.json`, 'utf8'))
+const bundled = [
+  ...Object.values(metafile.outputs).flatMap(({ inputs }) => Object.keys(inputs)),
+  ...[...Object.keys(dependencies), '@fastify/swagger-ui'].map((name) => `node_modules/${name}/package.json`),
+]
+copyLicenses(root, bundled, `${dist}/licenses`)
+for (const name of ['LICENSE', 'package.json']) cpSync(`${root}/${name}`, `${dist}/licenses/jackdaw/${name}`)
+// @fastify/swagger-ui has the files of swagger-ui-dist without their notices.
+const swaggerNotices = `${root}/scripts/licenses/swagger-ui-dist`
+cpSync(swaggerNotices, `${dist}/licenses/node_modules/swagger-ui-dist`, { recursive: true })
+cpSync(`${swaggerNotices}/swagger-ui-bundle.js.LICENSE.txt`, `${dist}/swagger-ui/swagger-ui-bundle.js.LICENSE.txt`)
 if (warnings.length > 0) process.exitCode = 1

@@ -76,6 +76,7 @@ export const NOT_QUICK = [
   'test/protocols/slow-clients.test.ts',
   'test/protocols/text/limits.test.ts',
   'test/replication/stream/old-copies.test.ts',
+  'test/scripts/licenses.test.ts',
   'test/store/free-memory.test.ts',
   'test/store/indexes/sorted-index.test.ts',
   'test/store/slab-store.test.ts',
