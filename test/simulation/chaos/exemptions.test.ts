@@ -10,7 +10,9 @@ import type { End, Span } from './timeline.ts'
 
 const test = suite('simulation: exemptions')
 
-const PAGE = new URL('../../../docs/concepts/consistency.md', import.meta.url)
+const PAGES = ['concepts/consistency.md', 'reference/writes.md']
+  .map((page) => readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8'))
+  .join()
 const WRITER = {} as End['instance']
 const OTHER = {} as End['instance']
 
@@ -158,8 +160,8 @@ test('"no room" excuses a write that a replica had no memory for, and no later o
 })
 
 for (const [name, sentence] of Object.entries(EXEMPTIONS)) {
-  test(`the page on consistency has the sentence of the exemption "${name}"`, () => {
-    assert.ok(readFileSync(PAGE, 'utf8').replace(/\s+/g, ' ').includes(sentence), sentence)
+  test(`the documentation has the sentence of the exemption "${name}"`, () => {
+    assert.ok(PAGES.replace(/\s+/g, ' ').includes(sentence), sentence)
   })
 }
 

@@ -1,6 +1,6 @@
 /**
  * Exemptions: the only reasons for which a client may miss a write. They state the three sentences
- * at the top of docs/concepts/consistency.md, and each one quotes its line of that page.
+ * at the top of docs/concepts/consistency.md, and each one quotes a line of the documentation.
  *
  * They follow from what has happened in the run (`timeline.ts`), and know nothing of the product:
  * all limits here are those of the page. `exemptions.test.ts` has two histories for each.
