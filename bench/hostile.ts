@@ -42,7 +42,7 @@ export async function measureHostile({ quick }: Plan): Promise<Section> {
   return {
     title: 'A full pod under hostile clients',
     text: `The memory of the attacked one of three members, in MiB, as the kernel counts it for the limit. It was not killed. The attacks: ${Object.keys(ATTACKS).join('; ')}.`,
-    head: ['container limit', 'store', 'full', 'one attack at a time', 'all at once', 'after `FLUSHALL`'],
+    head: ['container limit', 'for entries', 'full', 'one attack at a time', 'all at once', 'after `FLUSHALL`'],
     rows,
     notes: [],
   }

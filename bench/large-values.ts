@@ -60,7 +60,7 @@ export async function measureLargeValues(plan: Plan): Promise<Section> {
   return {
     title: 'Memory for large values',
     text:
-      `The highest resident memory of any member in any round, above its full store of ${STORE_MIB} MiB. ` +
+      `The highest resident memory of any member in any round, above its full memory of ${STORE_MIB} MiB. ` +
       'Three members with one replica and the load share two cores. Each connection sends one request at a time, with values of 1 MB.',
     head: ['load', 'without a data directory', 'with one'],
     rows,

@@ -69,7 +69,7 @@ const CASES: readonly Case[] = [
     },
   },
   {
-    name: 'values of 900,000 B into a store full of small entries',
+    name: 'values of 900,000 B into a cache full of small entries',
     run: async (server) => {
       for (let i = 0; i < LARGE_VALUES; i++) await ask(server, command('SET', `page:${i}`, 'x'.repeat(LARGE_BYTES)))
     },
@@ -116,7 +116,7 @@ export async function measureLongestWait(
   return {
     title: 'The longest wait of another client',
     text:
-      `One client sends PING every 5 ms while another one does what the row says, in a store of ${MAX_MEMORY_MIB} MiB with ${entries.toLocaleString('en')} ` +
+      `One client sends PING every 5 ms while another one does what the row says, in a cache of ${MAX_MEMORY_MIB} MiB with ${entries.toLocaleString('en')} ` +
       'entries. The longest wait in ms: the median of the rounds, and the most.',
     head: ['', ...names.flatMap((name) => [`${name}, median`, `${name}, most`])],
     rows: CASES.map(({ name }) => [

@@ -35,7 +35,7 @@ export async function measureHour({ quick }: Plan): Promise<Section> {
   return {
     title: 'An hour of mixed load',
     text:
-      `Three full stores of ${STORE_MIB} MiB get ${RATE} requests per second, from clients that come and go. ` +
+      `Three full members of ${STORE_MIB} MiB get ${RATE} requests per second, from clients that come and go. ` +
       'Memory is that of the largest process, without files.',
     head,
     rows,

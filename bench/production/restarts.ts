@@ -38,7 +38,7 @@ export async function measureMillions({ quick }: Plan, storeMib: number): Promis
   return {
     title: 'Restarts and searches with millions of keys',
     text:
-      `Three stores of ${mib} MiB have ${keys.toLocaleString('en')} keys and get 1,000 requests per second. An idle ` +
+      `Three members of ${mib} MiB have ${keys.toLocaleString('en')} keys and get 1,000 requests per second. An idle ` +
       `Valkey with the entries of one member needs ${milliseconds(syncMs)} for a full sync, and ` +
       `${milliseconds(keysMs)} for \`KEYS\`. Lost keys: ${keys - (await pods.countKeys())}.`,
     head: ['', 'time', 'x Valkey', `other requests, until ${calmMs / 1000} s later`],

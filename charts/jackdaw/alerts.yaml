@@ -141,9 +141,9 @@
   for: 5m
   labels: { severity: warning }
   annotations:
-    summary: A store cannot shrink to the lower memory limit of its pod.
+    summary: A member cannot shrink to the lower memory limit of its pod.
     runbook_url: storage.md#jackdawstoretoolarge
-    description: "The store of {{ $labels.pod }} is {{ $value | humanize1024 }}B too large, and its entries may not be evicted. Writes are refused."
+    description: "The entries of {{ $labels.pod }} take {{ $value | humanize1024 }}B too much, and may not be evicted. Writes are refused."
 - alert: JackdawEvictionStorm
   expr: >-
     sum by (pod) (rate(jackdaw_evictions_total{<selector>}[10m])) * 3600

@@ -52,7 +52,7 @@ zoneLabel: ""
 
 # -- Memory for entries in each pod, such as `256MiB` or a number of bytes. Keep it at least 200 MiB
 # below the memory limit. Empty: 85 % of the memory limit less 280 MiB.
-# Only then does the store follow a pod that is resized in place.
+# Only then does it follow a pod that is resized in place.
 maxMemoryBytes: ""
 
 # -- Lowest level that is logged: debug, info, warn, error or silent.
@@ -241,7 +241,7 @@ resources:
     # node cannot run out of memory.
     memory: null
   limits:
-    # -- Memory at which the kernel kills the process. The size of the store is derived from it.
+    # -- Memory at which the kernel kills the process. The memory for entries is derived from it.
     memory: 768Mi
 
 # The Service for clients.

@@ -79,17 +79,17 @@ tests:
     set:
       resources.limits.memory: 256Mi
     asserts:
-      - matchRegexRaw: { pattern: 'resources.limits.memory is 256Mi, and the store uses up to 67108864 bytes of it\. That leaves less than 200 MiB' }
+      - matchRegexRaw: { pattern: 'resources.limits.memory is 256Mi, and the entries use up to 67108864 bytes of it\. That leaves less than 200 MiB' }
   - it: warns if maxMemoryBytes is too close to the memory limit
     set:
       maxMemoryBytes: 600MiB
     asserts:
-      - matchRegexRaw: { pattern: 'the store uses up to 629145600 bytes of it\. That leaves less than 200 MiB' }
+      - matchRegexRaw: { pattern: 'the entries use up to 629145600 bytes of it\. That leaves less than 200 MiB' }
   - it: warns if there is no memory limit
     set:
       resources.limits.memory: null
     asserts:
-      - matchRegexRaw: { pattern: 'resources.limits.memory is not set\. The store uses up to 1073741824 bytes \(set maxMemoryBytes' }
+      - matchRegexRaw: { pattern: 'resources.limits.memory is not set\. The entries use up to 1073741824 bytes \(set maxMemoryBytes' }
   - it: warns if the runbook links are not URLs
     set:
       metrics.prometheusRule.enabled: true

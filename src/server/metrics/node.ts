@@ -43,7 +43,7 @@ export function registerSizeMetrics(
 ): void {
   metrics.gauge(
     'jackdaw_memory_target_bytes',
-    'Memory limit that the store should have. It is below jackdaw_memory_limit_bytes while the store shrinks.',
+    'Memory limit that the entries should have. It is below jackdaw_memory_limit_bytes while their memory shrinks.',
     () => size.targetBytes,
   )
   metrics.gauge(
@@ -67,10 +67,10 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
 
   gauge(
     'entries',
-    'Entries in the store, primaries and replicas. Includes expired entries that are not removed yet, but no tombstones.',
+    'Entries in memory, primaries and replicas. Includes expired entries that are not removed yet, but no tombstones.',
     ({ store }) => store.entries,
   )
-  gauge('tombstones', 'Tombstones in the store.', ({ store }) => store.tombstones)
+  gauge('tombstones', 'Tombstones in memory.', ({ store }) => store.tombstones)
   gauge(
     'memory_bytes',
     'Memory of entries and indexes. Freed blocks and buffers of connections and streams are not included.',
@@ -78,7 +78,7 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
   )
   gauge(
     'memory_limit_bytes',
-    'Memory limit of the store. At the limit, entries are evicted or writes are refused.',
+    'Memory limit for entries. At the limit, entries are evicted or writes are refused.',
     ({ store }) => store.maxBytes,
   )
   counter(
