@@ -1,9 +1,9 @@
 /**
  * Image export: the primary's side of a backup of the unsharded databases, as of one moment.
  *
- * The primary opens an image of their slot (`store/slot-images.ts`), and numbers its pages. The last
- * page can be requested again, so a backup survives a lost connection. The image exists only at
- * this primary and in this term, so a backup fails after a failover or a transfer.
+ * The primary opens an image of their slot (`store/slot-images.ts`), and numbers its pages. The
+ * last page can be requested again, so a backup survives a lost connection. The image exists only
+ * at this primary and in this term, so a backup fails after a failover or a transfer.
  *
  * If clients change entries faster than the backup reads their copies, the slot is locked for a
  * moment (backpressure). Pauses begin only in the time that the last page may take to be read, so a
@@ -91,7 +91,9 @@ export class ImageExport {
     return { found: [], end: page + 1, image: id, pageBytes: image.page.length, piece: image.page.subarray(offset) }
   }
 
-  /** Begins or ends a pause. Checks again until `untilMs`, because a large page is read for long. */
+  /**
+   * Begins or ends a pause. Checks again until `untilMs`, because a large page is read for long.
+   */
   #applyBackpressure(reading: Reading, untilMs: number): void {
     const { clock, ownership, store } = this.#context
     const { image } = reading
