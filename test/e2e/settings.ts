@@ -48,7 +48,7 @@ export interface Settings {
    * `null`: the autoscaler is not tested.
    */
   readonly metrics: string | null
-  /** A storage class for volumes of 1 GiB. `null`: pods with volumes are not tested. */
+  /** A storage class for volumes of 2 GiB. `null`: pods with volumes are not tested. */
   readonly storageClass: string | null
   /** Whether long scenarios also run. */
   readonly full: boolean
