@@ -477,7 +477,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   persistSync: {
     type: { kind: 'choice', values: ['always', 'everysec', 'no'] },
     fallback: 'everysec',
-    doc: 'When changes are synced to disk, as `appendfsync` of Redis. `everysec` can lose the last second in a power cut. With `always`, an acknowledged write is on disk.',
+    doc: 'When changes are synced to disk, as `appendfsync` of Redis. `everysec` can lose the last 2 s in a power cut. With `always`, an acknowledged write is on disk.',
   },
   maxKeyBytes: {
     type: { kind: 'integer', unit: 'bytes', min: 1, max: 65_535 },
