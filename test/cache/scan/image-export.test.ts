@@ -35,7 +35,7 @@ test('the last page can be read again through another member, and an earlier one
   const second = after(cluster, first)
   assert.equal(keysOf(after(cluster, first, 'c')), keysOf(second))
   assert.not.equal(keysOf(after(cluster, second)), keysOf(second))
-  assert.is(after(cluster, first), 'REQUEST_INVALID')
+  assert.is(String(after(cluster, first)), 'REQUEST_INVALID')
 })
 
 test('a value of many pieces reaches each member intact', () => {
@@ -48,20 +48,20 @@ test('a value of many pieces reaches each member intact', () => {
 test('an image is dropped if it is idle, or if too many others are newer', () => {
   const cluster = fill(200)
   const [oldest, next] = Array.from({ length: MAX_IMAGES + 1 }, () => after(cluster, START)) as [SlotPage, SlotPage]
-  assert.is(after(cluster, oldest), 'REQUEST_INVALID')
+  assert.is(String(after(cluster, oldest)), 'REQUEST_INVALID')
   for (let i = 0; i < 3; i++) {
     cluster.clock.advance(IMAGE_IDLE_MS / 2)
     assert.is(after(cluster, next).image, next.image)
   }
   cluster.clock.advance(IMAGE_IDLE_MS)
-  assert.is(after(cluster, next), 'REQUEST_INVALID')
+  assert.is(String(after(cluster, next)), 'REQUEST_INVALID')
 })
 
 test('an export does not begin while a script has locked the slot', () => {
   for (const count of [1, 200]) {
     const cluster = fill(count)
     cluster.member('a').lockSlots([UNSHARDED_SLOT])
-    assert.is(after(cluster, START), 'TRY_AGAIN')
+    assert.is(String(after(cluster, START)), 'TRY_AGAIN')
     cluster.member('a').unlockSlots([UNSHARDED_SLOT])
     assert.ok(after(cluster, START).entries.length > 0)
   }
@@ -108,7 +108,7 @@ test('a member of version 0.3.0 gets no image, and cannot continue one', () => {
   assert.ok(old.end > 0 && old.image === undefined)
   const first = after(cluster, START)
   new MemberCalls(cluster.member('a')).handle(EXPORT, (_request, respond) => respond({ found: [], end: 7 }))
-  assert.is(after(cluster, first), 'REQUEST_INVALID')
+  assert.is(String(after(cluster, first)), 'REQUEST_INVALID')
 })
 
 test.run()
