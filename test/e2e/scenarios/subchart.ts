@@ -18,7 +18,7 @@ export const installedAsSubchart: Scenario = {
     const values = [
       ...imageTag(settings.image),
       `persistence.storageClass=${settings.storageClass}`,
-      'persistence.size=1Gi',
+      'persistence.size=2Gi',
       'auth.enabled=true',
       'enabled=true',
     ].map((value) => `--set=redis.${value}`)
