@@ -93,8 +93,8 @@ for (let seed = 1; seed <= rounds(2, 4); seed++) {
       const found = await scene.backUp(client, async () => {
         await scene.write(writer, [...changes(), ...changes()])
         // This transaction has keys of two slots, so it locks them and sends its changes as deltas.
-        for (const words of ['MULTI', `LPOP ${pick('list', LISTS)}`, 'SELECT 1', 'INCR n', 'SELECT 0']) await say(words)
-        assert.match(await say('EXEC'), /^\*4 /)
+        for (const words of ['MULTI', `LPOP ${pick('list', LISTS)}`, 'COPY key0 n DB 1']) await say(words)
+        assert.match(await say('EXEC'), /^\*2 /)
       })
       assert.ok(found.join() === wanted.join(), `through ${name}`)
     }
