@@ -675,7 +675,8 @@ export class DiskLog implements StoreLog {
     const create = (): void => disk.create(`log-${number}`, fileHeader(owner), created)
     this.#rewrite = 'running'
     this.#next = 'creating'
-    if (this.#gapAfter === null || this.syncsWrites || isStore) create()
+    if (isStore) this.#folder.removePartialSnapshot(create)
+    else if (this.#gapAfter === null || this.syncsWrites) create()
     else this.#folder.makeRoom(store.stats().bytes, create)
     // Write the next batch only at the end of this turn of the event loop. A transaction or script
     // may be running right now, and its writes must not be split between two batches.

@@ -7,7 +7,7 @@
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Logger } from '../lib/logger.ts'
 import { type Disk, type FileSizes, isExisting } from './disk.ts'
-import { anyNumberOf, fileNumberOf, KEPT, numberOf } from './file-names.ts'
+import { anyNumberOf, fileNumberOf, KEPT, numberOf, PART } from './file-names.ts'
 
 type Task = (done: () => void) => void
 
@@ -91,6 +91,18 @@ export class LogFolder {
       this.#list((sizes) => this.#each([...sizes.keys()].filter(isReplaced), remove, done)),
     )
     this.measure()
+  }
+
+  /** Frees the space of a snapshot that was interrupted, and then calls `then`. */
+  removePartialSnapshot(then: () => void): void {
+    this.#add('partial', (done) =>
+      this.#disk.remove(PART, () =>
+        this.#measure(() => {
+          done()
+          if (!this.#isAbandoned) then()
+        }),
+      ),
+    )
   }
 
   /**

@@ -199,6 +199,16 @@ test('a store replaces its log before overwritten values fill a small volume', a
   }
 })
 
+test('the partial snapshot of an earlier process does not take the room for the next one', async () => {
+  const clock = new FakeClock()
+  const disk = new FakeDisk(clock, await usedFiles())
+  disk.files.set('snapshot.part', { bytes: Buffer.alloc(4_000_000), syncedBytes: 0 })
+  disk.capacityBytes = disk.usedBytes + 1000
+  const { log } = await Process.start(clock, disk, 'everysec', storeOf(2 ** 23), true)
+  clock.advance(3000)
+  assert.equal([log.admission, log.stats().snapshotsTotal, log.stats().failuresTotal], ['accept', 1, 0])
+})
+
 test('one large unit makes no gap, and neither do the changes behind it', async () => {
   const clock = new FakeClock()
   const process = await Process.start(clock, new FakeDisk(clock))
