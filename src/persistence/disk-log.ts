@@ -22,6 +22,9 @@
  * same, the log is stuck: it keeps the changes, and repeats the write every second. A marker exists
  * meanwhile, in case the process ends. A failed sync is still a gap, because the kernel may have
  * dropped the pages. So is an overflow on a replica, whose stream never waits for the disk.
+ *
+ * Only a snapshot frees space, so the log of a store never takes the room of one in progress. The
+ * primary counts that room as used, and a replica accepts a gap instead.
  */
 
 import { AssertionError } from 'node:assert'
@@ -32,6 +35,7 @@ import type { Delta } from '../model/delta.ts'
 import { MIN_DELTA_BYTES } from '../model/delta.ts'
 import type { Entry } from '../model/entry.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
+import { slotOf } from '../model/slot.ts'
 import { SlotSet } from '../model/slot-set.ts'
 import type { StoreLog, VolumeStats } from '../model/store-log.ts'
 import type { TagRule } from '../model/tags.ts'
@@ -259,14 +263,25 @@ export class DiskLog implements StoreLog {
     return this.#batch.bytes + this.#spare.bytes
   }
 
-  /** The space that will be free when the waiting changes are written. */
+  /** The space that will be free when the waiting changes and the running snapshot are written. */
   get #roomBytes(): number {
     const { capacityBytes, freeBytes } = this.#folder
-    return capacityBytes === 0 ? Number.POSITIVE_INFINITY : freeBytes - this.#waitingBytes
+    if (capacityBytes === 0) return Number.POSITIVE_INFINITY
+    return freeBytes - this.#waitingBytes - (this.#snapshot?.remainingBytes ?? 0)
+  }
+
+  get #reserveBytes(): number {
+    return Math.min(RESERVE_BYTES, this.#folder.capacityBytes * RESERVE_SHARE)
   }
 
   get #isFull(): boolean {
-    return this.#parts.isStore && this.#roomBytes < Math.min(RESERVE_BYTES, this.#folder.capacityBytes * RESERVE_SHARE)
+    return this.#parts.isStore && this.#roomBytes < this.#reserveBytes
+  }
+
+  /** Whether the log must end so that the snapshot fits. With `always`, that would fail both. */
+  get #displacesSnapshot(): boolean {
+    if (this.#snapshot === null || !this.#collects || this.syncsWrites) return false
+    return this.#parts.isStore && this.#roomBytes < this.#reserveBytes / 2
   }
 
   get #isFailing(): boolean {
@@ -323,6 +338,8 @@ export class DiskLog implements StoreLog {
     if (delta !== undefined && entry.valueEnd - entry.valueStart > MIN_DELTA_BYTES) this.#batch.delta(entry, delta)
     else this.#batch.entry(entry)
     this.#changed()
+    if (this.#displacesSnapshot && !this.#parts.store.ownSlots.has(slotOf(entry.key, entry.keyStart, entry.keyEnd)))
+      this.#failed(new Error(TOO_SLOW))
   }
 
   dropped(entry: Entry): void {
@@ -613,7 +630,8 @@ export class DiskLog implements StoreLog {
     this.#syncEarly()
     const minBytes = isStore ? Math.min(MIN_REWRITE_BYTES, this.#roomBytes * FREE_SHARE) : MIN_REWRITE_BYTES
     const isLarge = this.#logBytes > Math.max(minBytes, this.#snapshotBytes * LOG_SHARE)
-    if (isLarge && !this.#needsRetry) this.rewrite()
+    // Room may be lacking only until the replaced files are deleted, so that is no failure yet.
+    if (isLarge && !this.#needsRetry && !this.#lacksSnapshotRoom) this.rewrite()
   }
 
   #syncEarly(): void {
@@ -845,7 +863,7 @@ export class DiskLog implements StoreLog {
     this.#mayRepeatWrite = true
     if (this.#isStuck) this.#proceed()
     // A snapshot makes room if the files have many replaced or expired entries.
-    this.#needsRetry ||= this.#isFull
+    this.#needsRetry ||= this.#isFull && this.#rewrite === 'none'
     if (this.#needsRetry && clock.now() - this.#retriedMs >= RETRY_MS && this.rewrite()) this.#retriedMs = clock.now()
     const isDue = sync === 'everysec' && this.#unsyncedSinceMs !== null && this.#syncs === 0
     if (isDue && this.#file !== null) this.#sync(this.#file)

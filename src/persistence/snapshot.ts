@@ -40,7 +40,10 @@ const MAX_WAITING_BYTES = 2 * 1024 * 1024
 /** How often a snapshot that waits at a held slot checks whether the slot is released. */
 const HELD_RETRY_MS = 100
 
-export type LoggedStore = Pick<Store, 'unit' | 'scanSlot' | 'hasHiddenEntries' | 'stats' | 'rules' | 'tagRules'>
+export type LoggedStore = Pick<
+  Store,
+  'unit' | 'scanSlot' | 'hasHiddenEntries' | 'stats' | 'rules' | 'tagRules' | 'ownSlots'
+>
 
 export interface SnapshotParts {
   readonly clock: Clock
@@ -73,6 +76,8 @@ interface Log {
 export class Snapshot {
   /** Size of the written records. */
   bytes = 0
+  /** An estimate of the size of the records that are still to be written. */
+  remainingBytes: number
   readonly #parts: SnapshotParts
   readonly #log: Log
   readonly #name: string
@@ -103,6 +108,7 @@ export class Snapshot {
     this.#log = log
     this.#name = name
     this.#done = done
+    this.remainingBytes = store.stats().bytes
     this.#batch.memoryLimit(store.stats().maxBytes)
     for (const rule of store.rules) this.#batch.rule(rule)
     for (const record of log.copies) this.#batch.copies(record, false)
@@ -165,6 +171,7 @@ export class Snapshot {
     this.#spare = batch
     this.#isWriting = true
     this.bytes += BATCH_HEADER_BYTES + batch.bytes
+    this.remainingBytes = isLast ? 0 : Math.max(0, this.#parts.store.stats().bytes - this.bytes)
     this.#log.noteWritten(BATCH_HEADER_BYTES + batch.bytes)
     const written = (): void => {
       this.#isWriting = false

@@ -2,6 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { SlotSet } from '../../src/model/slot-set.ts'
 import type { SyncMode } from '../../src/persistence/disk-log.ts'
 import { Recovery } from '../../src/persistence/recovery.ts'
 import { FakeClock } from '../support/fake-clock.ts'
@@ -208,6 +209,26 @@ test('the partial snapshot of an earlier process does not take the room for the 
   clock.advance(3000)
   assert.equal([log.admission, log.stats().snapshotsTotal, log.stats().failuresTotal], ['accept', 1, 0])
 })
+
+for (const role of ['primary', 'replica']) {
+  test(`the log of a store's ${role} does not take the room of a slow snapshot`, async () => {
+    const process = await start(undefined, 'everysec', true)
+    const { clock, disk, log, store } = process
+    if (role === 'replica') store.ownSlots = new SlotSet()
+    disk.capacityBytes = 16_000_000
+    for (let ms = 1; ms <= 600; ms++) {
+      if (ms === 50) disk.fault = (_, call) => (call === 'write snapshot.part' ? 4000 : 0)
+      if (role === 'replica' || log.admission === 'accept') process.write(`k${ms % 40}`, 'x'.repeat(100_000), ms)
+      clock.advance(50)
+      if (role === 'primary') assert.not(log.hasGap)
+    }
+    disk.fault = () => 0
+    clock.advance(30_000)
+    assert.ok(log.rewrite())
+    clock.advance(5000)
+    assert.equal([log.admission, log.stats().changesSinceSnapshot], ['accept', 0])
+  })
+}
 
 test('one large unit makes no gap, and neither do the changes behind it', async () => {
   const clock = new FakeClock()
