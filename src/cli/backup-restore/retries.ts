@@ -24,5 +24,7 @@ export async function withRetries<Result>(step: () => Promise<Result>): Promise<
  */
 function mayPass(error: unknown): boolean {
   if (error instanceof NoReplicasError || (error instanceof ServerError && error.transient)) return true
+  // A primary with a failing volume refuses writes until a replica has taken over.
+  if (error instanceof ServerError && error.replyCode === 'MISCONF') return true
   return error instanceof JackdawError && error.touched !== 'no'
 }
