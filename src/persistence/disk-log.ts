@@ -344,7 +344,10 @@ export class DiskLog implements StoreLog {
 
   dropped(entry: Entry): void {
     this.#batch.dropped(entry)
-    this.#changed()
+    // Tombstones and expired entries are removed even while writes are refused. The files are
+    // complete without these records.
+    if (entry.isLive(this.#parts.clock.wallMs())) this.#changed()
+    else this.#collected()
   }
 
   writeCopies(record: Buffer, isWhole: boolean): void {

@@ -230,6 +230,19 @@ for (const role of ['primary', 'replica']) {
   })
 }
 
+test('a tombstone that is collected on a full volume leaves the files complete', async () => {
+  const process = await start(undefined, 'everysec', true)
+  const { clock, disk, store } = process
+  process.write('a', null, 1)
+  clock.advance(2000)
+  disk.capacityBytes = disk.usedBytes
+  while (store.sweep(1_000_000, 1000, () => true));
+  assert.is(store.stats().tombstones, 0)
+  clock.advance(2000)
+  assert.ok(process.stop())
+  assert.ok((await start(disk.files)).recovered.isIntact)
+})
+
 test('one large unit makes no gap, and neither do the changes behind it', async () => {
   const clock = new FakeClock()
   const process = await Process.start(clock, new FakeDisk(clock))
