@@ -9,6 +9,7 @@
  */
 
 import type { Background } from '../lib/background.ts'
+import { MAX_IDLE_BYTES } from '../lib/buffer-pool.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Entry } from '../model/entry.ts'
 import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN } from '../model/slot.ts'
@@ -142,7 +143,8 @@ export class Snapshot {
     this.#collect(Math.min(this.#batch.bytes + STEP_BYTES + PACE * grownBytes, MAX_WAITING_BYTES))
     const isCollected = this.#slot === SLOT_COUNT
     if (!this.#isWriting && (isCollected || this.#batch.bytes >= BATCH_BYTES)) this.#write(isCollected)
-    this.#isPaused = isCollected || this.#batch.bytes >= MAX_WAITING_BYTES
+    // The copies of two of the largest values would not fit into the pod.
+    this.#isPaused = isCollected || this.#batch.bytes >= MAX_WAITING_BYTES || this.#spare.bytes > MAX_IDLE_BYTES
     if (this.#isPaused) return
     if (this.#log.held.has(this.#slot)) this.#parts.clock.after(HELD_RETRY_MS, this.#step)
     else this.#parts.background.run(this.#step)
@@ -175,11 +177,14 @@ export class Snapshot {
     this.#log.noteWritten(BATCH_HEADER_BYTES + batch.bytes)
     const written = (): void => {
       this.#isWriting = false
+      const wasLarge = batch.bytes > MAX_IDLE_BYTES
       batch.reset()
       if (isLast) this.#finish()
       else if (this.#isPaused) {
         this.#logBytes = this.#log.bytes
-        this.#step()
+        // A large buffer is freed only after this callback.
+        if (wasLarge) this.#parts.background.run(this.#step)
+        else this.#step()
       }
     }
     const sync = (): void => {

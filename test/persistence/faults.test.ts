@@ -408,4 +408,21 @@ test('a log that has lost its folder changes no file any more', async () => {
   }
 })
 
+test('a snapshot copies a very large value only when the previous one is written', async () => {
+  const clock = new FakeClock()
+  const store = storeOf(2 ** 27)
+  const process = await Process.start(clock, new FakeDisk(clock), 'everysec', store)
+  for (const key of ['a', 'b']) process.write(key, 'x'.repeat(17 * 2 ** 20), 1)
+  clock.advance(5000)
+  let copied = 0
+  const scanSlot = store.scanSlot.bind(store)
+  store.scanSlot = (slot, position, add, limit) => scanSlot(slot, position, (...found) => ++copied > 0 && add(...found), limit)
+  process.disk.fault = (_, call) => (call.startsWith('write snapshot') ? 5000 : 0)
+  process.log.rewrite()
+  clock.advance(4000)
+  assert.is(copied, 1)
+  clock.advance(20_000)
+  assert.equal([copied, process.log.stats().isWritingSnapshot], [2, false])
+})
+
 test.run()
