@@ -220,6 +220,8 @@ export class DiskLog implements StoreLog {
   /** When the last attempt to recover from a failure began, by `Clock.now`. */
   #retriedMs = Number.NEGATIVE_INFINITY
   #logBytes = 0
+  /** The size of the store's data at the last write to a file. 0 in a cache. */
+  #dataBytes = 0
   #snapshotBytes = 0
   #snapshotMs = 0
   #snapshotChanges = 0
@@ -267,7 +269,14 @@ export class DiskLog implements StoreLog {
   get #roomBytes(): number {
     const { capacityBytes, freeBytes } = this.#folder
     if (capacityBytes === 0) return Number.POSITIVE_INFINITY
-    return freeBytes - this.#waitingBytes - (this.#snapshot?.remainingBytes ?? 0)
+    return freeBytes - this.#waitingBytes - this.#snapshotRoomBytes
+  }
+
+  /** Room for the rest of the running snapshot, and for the next if this one frees too little. */
+  get #snapshotRoomBytes(): number {
+    if (this.#snapshot === null) return 0
+    const bytes = this.#dataBytes
+    return Math.max(0, bytes - this.#snapshot.bytes) + Math.max(0, bytes - this.#folder.replacedBytes)
   }
 
   get #reserveBytes(): number {
@@ -315,6 +324,7 @@ export class DiskLog implements StoreLog {
 
   noteWritten(bytes: number): void {
     this.#folder.noteWritten(bytes)
+    if (this.#parts.isStore) this.#dataBytes = this.#parts.store.stats().bytes
   }
 
   stats(): DiskLogStats {
@@ -620,7 +630,7 @@ export class DiskLog implements StoreLog {
     const { isStore, sync } = this.#parts
     this.#logBytes += bytes
     this.#backlog.writtenBytes += bytes
-    this.#folder.noteWritten(bytes)
+    this.noteWritten(bytes)
     this.#writtenChanges = changes
     this.#hasUnsyncedBytes = true
     if (this.#isStuck) this.#noteKept()
@@ -633,8 +643,11 @@ export class DiskLog implements StoreLog {
     this.#syncEarly()
     const minBytes = isStore ? Math.min(MIN_REWRITE_BYTES, this.#roomBytes * FREE_SHARE) : MIN_REWRITE_BYTES
     const isLarge = this.#logBytes > Math.max(minBytes, this.#snapshotBytes * LOG_SHARE)
+    // On a small volume, the log gets only half of the space that the next snapshot does not need.
+    const spareBytes = this.#roomBytes - this.#dataBytes - this.#reserveBytes
+    const isTight = isStore && this.#logBytes > Math.max(spareBytes, this.#reserveBytes / 2)
     // Room may be lacking only until the replaced files are deleted, so that is no failure yet.
-    if (isLarge && !this.#needsRetry && !this.#lacksSnapshotRoom) this.rewrite()
+    if ((isLarge || isTight) && !this.#needsRetry && !this.#lacksSnapshotRoom) this.rewrite()
   }
 
   #syncEarly(): void {
@@ -696,7 +709,7 @@ export class DiskLog implements StoreLog {
     const create = (): void => disk.create(`log-${number}`, fileHeader(owner), created)
     this.#rewrite = 'running'
     this.#next = 'creating'
-    if (isStore) this.#folder.removePartialSnapshot(create)
+    if (isStore) this.#folder.prepareSnapshot(create)
     else if (this.#gapAfter === null || this.syncsWrites) create()
     else this.#folder.makeRoom(store.stats().bytes, create)
     // Write the next batch only at the end of this turn of the event loop. A transaction or script

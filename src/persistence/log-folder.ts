@@ -16,6 +16,8 @@ export class LogFolder {
   freeBytes = 0
   /** The size of the volume. 0: unknown, and so is the free space. */
   capacityBytes = 0
+  /** The size of the files that a snapshot would have deleted at the last `prepareSnapshot`. */
+  replacedBytes = 0
   readonly #disk: Disk
   readonly #logger: Logger
   readonly #kept: ReadonlySet<string>
@@ -93,16 +95,17 @@ export class LogFolder {
     this.measure()
   }
 
-  /** Frees the space of a snapshot that was interrupted, and then calls `then`. */
-  removePartialSnapshot(then: () => void): void {
-    this.#add('partial', (done) =>
-      this.#disk.remove(PART, () =>
-        this.#measure(() => {
-          done()
-          if (!this.#isAbandoned) then()
-        }),
-      ),
-    )
+  /** Frees the space of a snapshot that was interrupted, measures, and then calls `then`. */
+  prepareSnapshot(then: () => void): void {
+    this.#add('prepare', (done) => {
+      const listed = (sizes: FileSizes): void => {
+        const replaced = [...sizes].filter(([name]) => fileNumberOf(name) >= 0 && !this.#kept.has(name))
+        this.replacedBytes = replaced.reduce((sum, [, bytes]) => sum + bytes, 0)
+        done()
+        if (!this.#isAbandoned) then()
+      }
+      this.#disk.remove(PART, () => this.#measure(() => this.#list(listed)))
+    })
   }
 
   /**

@@ -77,8 +77,6 @@ interface Log {
 export class Snapshot {
   /** Size of the written records. */
   bytes = 0
-  /** An estimate of the size of the records that are still to be written. */
-  remainingBytes: number
   readonly #parts: SnapshotParts
   readonly #log: Log
   readonly #name: string
@@ -109,7 +107,6 @@ export class Snapshot {
     this.#log = log
     this.#name = name
     this.#done = done
-    this.remainingBytes = store.stats().bytes
     this.#batch.memoryLimit(store.stats().maxBytes)
     for (const rule of store.rules) this.#batch.rule(rule)
     for (const record of log.copies) this.#batch.copies(record, false)
@@ -172,9 +169,7 @@ export class Snapshot {
     this.#batch = this.#spare
     this.#spare = batch
     this.#isWriting = true
-    this.bytes += BATCH_HEADER_BYTES + batch.bytes
-    this.remainingBytes = isLast ? 0 : Math.max(0, this.#parts.store.stats().bytes - this.bytes)
-    this.#log.noteWritten(BATCH_HEADER_BYTES + batch.bytes)
+    const bytes = BATCH_HEADER_BYTES + batch.bytes
     const written = (): void => {
       this.#isWriting = false
       const wasLarge = batch.bytes > MAX_IDLE_BYTES
@@ -191,9 +186,14 @@ export class Snapshot {
       this.#syncedBytes = this.bytes
       this.#file?.sync(this.#then(written))
     }
-    // One sync of the whole snapshot would hold up the syncs of the log, for which writers wait.
-    const isSyncDue = this.#parts.isStore && this.bytes - this.#syncedBytes >= this.#log.windowBytes
-    this.#file?.write(batch.finish(), this.#then(isSyncDue ? sync : written))
+    const count = (): void => {
+      this.bytes += bytes
+      this.#log.noteWritten(bytes)
+      // One sync of the whole snapshot would hold up the syncs of the log, for which writers wait.
+      if (this.#parts.isStore && this.bytes - this.#syncedBytes >= this.#log.windowBytes) sync()
+      else written()
+    }
+    this.#file?.write(batch.finish(), this.#then(count))
   }
 
   #finish(): void {

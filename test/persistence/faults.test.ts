@@ -210,6 +210,16 @@ test('the partial snapshot of an earlier process does not take the room for the 
   assert.equal([log.admission, log.stats().snapshotsTotal, log.stats().failuresTotal], ['accept', 1, 0])
 })
 
+test('a store begins a snapshot while a volume of less than three times its data has room for it', async () => {
+  const process = await start(undefined, 'everysec', true)
+  process.disk.capacityBytes = 11_000_000
+  for (let ms = 1; ms <= 200; ms++) {
+    process.write(`k${ms % 40}`, 'x'.repeat(100_000), ms)
+    process.clock.advance(500)
+    assert.is(process.log.admission, 'accept')
+  }
+})
+
 for (const role of ['primary', 'replica']) {
   test(`the log of a store's ${role} does not take the room of a slow snapshot`, async () => {
     const process = await start(undefined, 'everysec', true)
