@@ -18,8 +18,12 @@ import { CacheError, ERRORS } from './errors.ts'
 export const MAX_WORK_NS = 800e6
 /** The budget is checked after this much work. So a shorter command is never refused. */
 const CHECK_NS = 4e6
-/** The temporary memory of a command. It is outside the heap and outside the store. */
+/**
+ * The temporary memory of a command. It is outside the heap and outside the store. Earlier results
+ * that still wait for replicas count too, but leave a command at least `MIN_BYTES`.
+ */
 const MAX_BYTES = 128 * 1024 * 1024
+const MIN_BYTES = 32 * 1024 * 1024
 /** Smaller buffers are left to the garbage collector. */
 const COUNTED_BYTES = 64 * 1024
 
@@ -61,6 +65,7 @@ export const TOO_COSTLY: CacheError = new CacheError('COMMAND_TOO_COSTLY', ERROR
 class WorkBudget {
   #spentNs = 0
   #cpuNs = (): number => this.#spentNs
+  #backlogBytes = (): number => 0
   /** The time of the first check. A short command never reads the clock. */
   #startNs: number | null = null
   #reservedNs = 0
@@ -72,8 +77,9 @@ class WorkBudget {
   #bytes = 0
   readonly #allocated = new Set<ArrayBuffer>()
 
-  /** Sets the clock: the CPU time of this thread. */
-  watch(cpuNs: () => number): void {
+  /** Sets the sources for the CPU time of this thread, and for the backlog of all replicas. */
+  watch(cpuNs: () => number, backlogBytes: () => number = () => 0): void {
+    this.#backlogBytes = backlogBytes
     this.#cpuNs = cpuNs
   }
 
@@ -162,7 +168,8 @@ class WorkBudget {
   /** Returns zeroed memory that is valid until the command ends. Throws `TOO_COSTLY`. */
   allocate(bytes: number): Buffer {
     if (bytes < COUNTED_BYTES || this.#depth === 0) return Buffer.allocUnsafe(bytes).fill(0)
-    if (this.#bytes + bytes > MAX_BYTES && this.#mayRefuse) throw TOO_COSTLY
+    const totalBytes = this.#bytes + bytes
+    if (this.#mayRefuse && totalBytes > MIN_BYTES && totalBytes + this.#backlogBytes() > MAX_BYTES) throw TOO_COSTLY
     this.spend(bytes * Cost.copiedByte)
     const buffer = new ArrayBuffer(bytes)
     this.#allocated.add(buffer)

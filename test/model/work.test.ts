@@ -5,7 +5,11 @@ import { MAX_WORK_NS, TOO_COSTLY, work } from '../../src/model/work.ts'
 const test = suite('work budget')
 
 let cpuNs = 0
-work.watch(() => cpuNs)
+let backlogBytes = 0
+work.watch(
+  () => cpuNs,
+  () => backlogBytes,
+)
 
 /** Works for this share of the budget, and estimates half as much. */
 function workFor(share: number): void {
@@ -53,6 +57,13 @@ test('memory is limited, and freed when the command ends', () => {
     buffers.map(({ length }) => length),
     [0, 0],
   )
+})
+
+test('the backlog of replicas leaves less memory, but enough for most commands', () => {
+  backlogBytes = 200e6
+  const refusals = [30e6, 50e6].map((bytes) => isRefused(0, () => void work.allocate(bytes)))
+  backlogBytes = 0
+  assert.deepEqual(refusals, [false, true])
 })
 
 test.run()

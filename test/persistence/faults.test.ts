@@ -426,7 +426,8 @@ test('a snapshot copies a very large value only when the previous one is written
   clock.advance(5000)
   let copied = 0
   const scanSlot = store.scanSlot.bind(store)
-  store.scanSlot = (slot, position, add, limit) => scanSlot(slot, position, (...found) => ++copied > 0 && add(...found), limit)
+  store.scanSlot = (slot, position, add, limit) =>
+    scanSlot(slot, position, (...found) => ++copied > 0 && add(...found), limit)
   process.disk.fault = (_, call) => (call.startsWith('write snapshot') ? 5000 : 0)
   process.log.rewrite()
   clock.advance(4000)
