@@ -14,6 +14,9 @@ jobs:
     timeout-minutes: 330
     steps:
       - uses: actions/checkout@v4
+        with:
+          # The previous release is built from its commit.
+          fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
           node-version: 24

@@ -36,11 +36,11 @@ export class Release {
    * Installs the release and waits until all pods are ready and the ingress responds, if it is
    * enabled. `values` have the format of `--set`, and override those of `file`.
    */
-  async install(image: string, values: readonly string[], file?: string): Promise<void> {
+  async install(image: string, values: readonly string[], file?: string, chart: string = CHART): Promise<void> {
     await this.#helm([
       'install',
       this.#name,
-      CHART,
+      chart,
       ...(file === undefined ? [] : ['--values', file]),
       '--set',
       `ingress.enabled=true,ingress.host=${this.host}`,
@@ -146,14 +146,19 @@ export async function inNamespace(settings: Settings, namespace: string, event: 
 export async function withRelease(
   context: Context,
   namespace: string,
-  options: { readonly values?: readonly string[]; readonly file?: string },
+  options: {
+    readonly values?: readonly string[]
+    readonly file?: string
+    readonly image?: string
+    readonly chart?: string
+  },
   event: (release: Release) => Promise<void>,
 ): Promise<void> {
   const { settings } = context
   await inNamespace(settings, namespace, async () => {
     const release = new Release(settings, namespace)
     try {
-      await release.install(settings.image, options.values ?? [], options.file)
+      await release.install(options.image ?? settings.image, options.values ?? [], options.file, options.chart)
       await release.reachable()
       await event(release)
     } finally {

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { complaints } from './checking-client.ts'
-import type { ClientResult } from './clients/program.ts'
+import type { ClientName, ClientResult } from './clients/program.ts'
 import type { Kube } from './kube.ts'
 import type { Context } from './scenario.ts'
 
@@ -30,10 +30,11 @@ export async function whileClientsAreChecked(
   { kube, settings, note }: Context,
   event: () => Promise<void>,
   service: string = kube.name,
+  clients: readonly ClientName[] = ['resp', 'text', 'grpc'],
 ): Promise<void> {
   await remove(kube)
   await kube.kubectl(['create', '--filename', '-'], {
-    input: JSON.stringify(await manifest(kube, settings.image, service)),
+    input: JSON.stringify(await manifest(kube, settings.image, service, clients)),
   })
   const trouble: string[] = []
   try {
@@ -82,10 +83,11 @@ async function remove(kube: Kube): Promise<void> {
   })
 }
 
-async function manifest(kube: Kube, image: string, service: string): Promise<object> {
+async function manifest(kube: Kube, image: string, service: string, clients: readonly ClientName[]): Promise<object> {
   const metadata = { name: NAME }
   const services = {
     E2E_RESP: `${service}:6379`,
+    E2E_PIPELINES: `${service}:6379`,
     E2E_TEXT: `${service}:31337`,
     E2E_GRPC: `${kube.name}-grpc:50051`,
   }
@@ -93,7 +95,7 @@ async function manifest(kube: Kube, image: string, service: string): Promise<obj
     name: NAME,
     image,
     imagePullPolicy: 'IfNotPresent',
-    command: ['node', '/program/program.mjs'],
+    command: ['node', '/program/program.mjs', ...clients],
     env: Object.entries(services).map(([name, value]) => ({ name, value })),
     resources: { requests: { cpu: '50m', memory: '128Mi' } },
     securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },

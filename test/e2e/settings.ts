@@ -39,6 +39,11 @@ export interface Settings {
    */
   readonly nextImage: string | null
   /**
+   * The image of the previous release, which must be on the nodes, and the folder of its chart.
+   * `null`: the upgrade from it is not tested.
+   */
+  readonly previous: { readonly image: string; readonly chart: string } | null
+  /**
    * Shell command that prints the paths of custom resource definitions for optional objects of the
    * chart. `null`: these are not validated.
    */
@@ -67,6 +72,7 @@ export function readSettings(env: NodeJS.ProcessEnv, args: readonly string[]): S
   const text = (name: string) => env[name]?.trim() || null
   const ingressUrl = text('E2E_INGRESS_URL') ?? 'http://localhost:8080/'
   const full = args.includes('--full')
+  const [image, chart] = [text('E2E_PREVIOUS_IMAGE'), text('E2E_PREVIOUS_CHART')]
   return {
     image: text('E2E_IMAGE') ?? 'jackdaw:dev',
     ingressUrl,
@@ -78,6 +84,7 @@ export function readSettings(env: NodeJS.ProcessEnv, args: readonly string[]): S
     node: text('E2E_NODE'),
     kubelet: text('E2E_KUBELET'),
     nextImage: text('E2E_NEXT_IMAGE'),
+    previous: image === null || chart === null ? null : { image, chart },
     definitions: text('E2E_DEFINITIONS'),
     metrics: text('E2E_METRICS'),
     storageClass: text('E2E_STORAGE_CLASS'),

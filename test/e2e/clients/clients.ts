@@ -38,20 +38,53 @@ const NOT_FOUND = 'ERROR: Key not found'
 
 export function respClient(target: Target): CountingClient {
   const wire = new ReconnectingWire({ ...target, complete: isWholeReply })
-  const ask = async (...args: readonly string[]) => {
-    const parts = args.map((arg) => `$${Buffer.byteLength(arg)}\r\n${arg}\r\n`)
-    return (await wire.ask(Buffer.from(`*${args.length}\r\n${parts.join('')}`))).toString()
-  }
+  const ask = async (...args: readonly string[]) => (await wire.ask(Buffer.from(command(...args)))).toString()
   return {
     async write(key, value) {
       const reply = await ask('SET', key, value)
       if (reply !== '+OK\r\n') throw new Error(reply.slice(0, 120))
     },
+    read: async (key) => valueIn(await ask('GET', key)),
+    ...counting(wire),
+  }
+}
+
+/**
+ * Each write is one pipeline of plain commands, a script and a transaction, on two keys. Its
+ * replies show whether each command ran once and in order. It begins by overwriting both keys, so
+ * it can be repeated after a stopping member has answered only a part.
+ */
+export function pipeliningClient(target: Target): CountingClient {
+  const [ok, pong] = ['+OK\r\n', '+PONG\r\n']
+  /** The replies to the current write, or `null` during a read. */
+  let expected: string | null = null
+  const wire = new ReconnectingWire({
+    ...target,
+    complete: (bytes) => bytes.toString().endsWith(pong),
+    mayCloseAfter: (bytes) => bytes.at(-1) === 0x0a && (expected === null || expected.startsWith(bytes.toString())),
+  })
+  const ask = async (commands: string) =>
+    (await wire.ask(Buffer.from(commands + command('PING')))).toString().slice(0, -pong.length)
+  return {
+    async write(key, value) {
+      const counter = `${key}-counter`
+      const steps = [
+        [command('MSET', key, '', counter, '0'), ok],
+        [command('INCR', counter), ':1\r\n'],
+        [command('EVAL', "return redis.call('INCR', KEYS[1])", '1', counter), ':2\r\n'],
+        [command('APPEND', key, value), `:${value.length}\r\n`],
+        [command('MULTI') + command('INCR', counter) + command('EXEC'), `${ok}+QUEUED\r\n*1\r\n:3\r\n`],
+        [command('GET', counter), bulk('3')],
+        [command('GET', key), bulk(value)],
+      ]
+      expected = steps.map(([, reply]) => reply).join('')
+      const replies = await ask(steps.map(([request]) => request).join(''))
+      if (replies !== expected) throw new Error(JSON.stringify(replies.slice(0, 400)))
+    },
     async read(key) {
-      const reply = await ask('GET', key)
-      if (reply === '$-1\r\n') return null
-      if (!reply.startsWith('$')) throw new Error(reply.slice(0, 120))
-      return reply.slice(reply.indexOf('\r\n') + 2, -2)
+      expected = null
+      // After a reconnect, a replica of the profile read-heavy could rightly return an older value.
+      return valueIn((await ask(command('READWRITE') + command('GET', key))).slice(ok.length))
     },
     ...counting(wire),
   }
@@ -124,6 +157,21 @@ function counting(wire: ReconnectingWire): Pick<CountingClient, 'connections' | 
 
 function asIs(bytes: Buffer): Buffer {
   return bytes
+}
+
+function command(...args: readonly string[]): string {
+  return `*${args.length}\r\n${args.map(bulk).join('')}`
+}
+
+function bulk(text: string): string {
+  return `$${Buffer.byteLength(text)}\r\n${text}\r\n`
+}
+
+/** Returns the value in a reply to GET. */
+function valueIn(reply: string): string | null {
+  if (reply === '$-1\r\n') return null
+  if (!reply.startsWith('$')) throw new Error(reply.slice(0, 120))
+  return reply.slice(reply.indexOf('\r\n') + 2, -2)
 }
 
 /** For replies to SET and GET: one line, or a string after its length. */

@@ -1,10 +1,10 @@
 /**
  * A program for a pod: clients of RESP, text and gRPC that check their keys until SIGTERM.
  * ../protocol-clients.ts bundles it, and reads its output: `checking` when every client has
- * received a response, and JSON at the end.
+ * received a response, and JSON at the end. The arguments select the clients.
  */
 import { CheckedKeys, type CheckingResult, Tally } from '../checked-keys.ts'
-import { type CountingClient, grpcClient, respClient, type Target, textClient } from './clients.ts'
+import { type CountingClient, grpcClient, pipeliningClient, respClient, type Target, textClient } from './clients.ts'
 
 export interface ClientResult extends CheckingResult {
   readonly workers: number
@@ -12,8 +12,11 @@ export interface ClientResult extends CheckingResult {
   readonly repeats: number
 }
 
-const PROTOCOLS: Readonly<Record<string, (target: Target) => CountingClient>> = {
+export type ClientName = keyof typeof CLIENTS
+
+const CLIENTS = {
   resp: respClient,
+  pipelines: pipeliningClient,
   text: textClient,
   grpc: grpcClient,
 }
@@ -29,8 +32,8 @@ process.once('SIGTERM', () => {
 })
 
 const results = await Promise.all(
-  Object.entries(PROTOCOLS).map(async ([name, open]) => {
-    const clients = Array.from({ length: WORKERS }, () => open(targetOf(name)))
+  (process.argv.slice(2) as ClientName[]).map(async (name) => {
+    const clients = Array.from({ length: WORKERS }, () => CLIENTS[name](targetOf(name)))
     for (const client of clients) await answers(client)
     return { name, clients, tally: new Tally() }
   }),

@@ -10,6 +10,8 @@ export interface WireOptions {
   readonly port: number
   /** Whether the bytes are a complete response. */
   complete(bytes: Buffer): boolean
+  /** For pipelines: whether a close after this part of the response counts as one before it. */
+  mayCloseAfter?(bytes: Buffer): boolean
 }
 
 const CONNECT_MS = 1_000
@@ -104,7 +106,7 @@ export class ReconnectingWire {
   }
 
   #ended(socket: Socket): void {
-    const broken = this.#received.length > 0
+    const broken = this.#received.length > 0 && !this.#options.mayCloseAfter?.(this.#received)
     this.#lose(
       socket,
       broken

@@ -95,7 +95,7 @@ export const upgradedVersion: Scenario = {
 }
 
 /** Whether all pods use this feature level. */
-async function allUse(kube: Kube, level: number): Promise<boolean> {
+export async function allUse(kube: Kube, level: number): Promise<boolean> {
   const metrics = await Promise.all((await kube.pods()).map((pod) => kube.metrics(pod)))
   return metrics.every((text) => metricOf(text, 'jackdaw_feature_level') === level)
 }
@@ -107,7 +107,7 @@ async function isTooOld(kube: Kube, pod: string): Promise<boolean> {
 }
 
 /** Waits until `holds` returns true, and requires the same after `STEADY_MS`. */
-async function requireSteady(rule: string, holds: () => Promise<boolean>): Promise<void> {
+export async function requireSteady(rule: string, holds: () => Promise<boolean>): Promise<void> {
   const giveUpAt = performance.now() + WITHIN_MS
   // A pod that is being replaced does not respond.
   while (!(await holds().catch(() => false))) {
