@@ -474,7 +474,7 @@ export function rememberKeys(
 ): void {
   const reader = tracking ?? readKeys
   if (reader === null) return
-  // No invalidation may wait without limit. `BlockedCommand` holds them only during an attempt.
+  // A command may block forever, so `BlockedCommand` holds invalidations only during an attempt.
   if (!reads && (!writes || row.flags.includes('blocking'))) return
   for (let i = keyAfter(row, args, 0); i > 0; i = keyAfter(row, args, i)) {
     if (reads) reader.remember(args.text(i, 'latin1'))

@@ -175,7 +175,7 @@ export class TrackedClient {
     if (read === null) return
     const { changed } = read
     read.written = null
-    // A command that reads must have them repeated after its reply.
+    // If the command also reads keys, their invalidations must be repeated after its reply.
     if (read.keys === null) read.changed = null
     if (changed !== null) this.#send(changed === 'all' ? null : [...changed])
   }
