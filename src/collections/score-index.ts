@@ -92,6 +92,16 @@ export function indexItemOf(element: Buffer, start: number, end: number, score: 
   return item
 }
 
+/** Whether the index abbreviates one of `items`, a buffer of encoded elements and scores. */
+export function hasLongElement(items: Buffer): boolean {
+  for (let at = 0; at < items.length; ) {
+    const end = stringEnd(items, at)
+    if (end - contentStart(items, at) >= KEY_BYTES) return true
+    at = stringEnd(items, end)
+  }
+  return false
+}
+
 export function addToIndex({ scores }: SortedSet, element: Buffer, start: number, end: number, score: number): void {
   const { buffer, length } = indexItemOf(element, start, end, score)
   scores.add(buffer, 0, length)

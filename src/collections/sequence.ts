@@ -13,7 +13,7 @@
  * The cursor is at an item (`keyStart` to `valueEnd` are its parts) or at the end. Positions refer
  * to `Collection.buffer`. An added item invalidates the cursor of the collection's other sequence.
  */
-import { ByteWriter, compareBytes, copyBytes } from '../lib/bytes.ts'
+import { ByteWriter, compareBytes, copyBytes, LONG_COMPARISON_BYTES } from '../lib/bytes.ts'
 import { Cost, work } from '../model/work.ts'
 import { contentStart, doubleAt, putUint32, stringBytes, stringEnd, uint32At } from './item-encoding.ts'
 import { AT, CAPACITY, ENTRY_BYTES, HASH, ITEMS, LEAF_BYTES, LENGTH, type Leaves, restOfClass } from './leaves.ts'
@@ -28,8 +28,6 @@ const MERGED_BYTES = 768
  * binary search takes over.
  */
 const ESTIMATED_STEPS = 8
-/** From this length on, native code compares two keys faster than a loop. */
-const LONG_KEY_BYTES = 256
 /** Up to this share of the items, handling each by itself is faster than one pass over all. */
 export const FEW_SHARE: number = 1 / 32
 
@@ -803,7 +801,7 @@ export class Sequence {
 
 /** Whether the bytes before `buffer[keyEnd]` are `key[start, end)`. */
 export function endsWithKey(buffer: Buffer, keyEnd: number, key: Buffer, start: number, end: number): boolean {
-  if (end - start >= LONG_KEY_BYTES) return buffer.compare(key, start, end, keyEnd - end + start, keyEnd) === 0
+  if (end - start >= LONG_COMPARISON_BYTES) return buffer.compare(key, start, end, keyEnd - end + start, keyEnd) === 0
   // Compare from the last byte, because keys often have a common prefix.
   for (let at = end - 1; at >= start; at--) if (buffer[keyEnd - end + at] !== key[at]) return false
   return true

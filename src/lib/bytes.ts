@@ -25,16 +25,20 @@ export const MESSAGE_HEADROOM = 8
  */
 export class MalformedError extends Error {}
 
+/** From this length on, native code compares bytes faster than a loop. */
+export const LONG_COMPARISON_BYTES = 256
+
 /**
  * Compares two byte ranges like `memcmp`. If one is a prefix of the other, the shorter one comes
  * first.
  */
 export function compareBytes(a: Bytes, aStart: number, aEnd: number, b: Bytes, bStart: number, bEnd: number): number {
-  const length = Math.min(aEnd - aStart, bEnd - bStart)
+  const length = Math.min(aEnd - aStart, bEnd - bStart, LONG_COMPARISON_BYTES)
   for (let i = 0; i < length; i++) {
     const difference = (a[aStart + i] as number) - (b[bStart + i] as number)
     if (difference !== 0) return difference
   }
+  if (length === LONG_COMPARISON_BYTES) return Buffer.compare(a.subarray(aStart, aEnd), b.subarray(bStart, bEnd))
   return aEnd - aStart - (bEnd - bStart)
 }
 

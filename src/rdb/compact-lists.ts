@@ -79,7 +79,7 @@ export class ListpackReader {
     // byte (`backlen` in Redis). If the length exactly fills those bytes, Redis may write an extra
     // zero byte before them, while Valkey does not. Both forms are accepted.
     const length = reader.at - start
-    reader.skip(groupsOf(length) + (reader.peek() === 0 ? 1 : 0))
+    reader.skip(length < 2 ** 7 ? 1 : groupsOf(length) + (reader.peek() === 0 ? 1 : 0))
     return this
   }
 }

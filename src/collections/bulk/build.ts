@@ -11,7 +11,7 @@ import { Cost, work } from '../../model/work.ts'
 import { Collection, MAX_COLLECTION_BYTES } from '../collection.ts'
 import { contentStart, doubleAt, StringReader, stringEnd } from '../item-encoding.ts'
 import { LEAF_BYTES } from '../leaves.ts'
-import { indexBytesFor, indexItemOf } from '../score-index.ts'
+import { hasLongElement, indexBytesFor, indexItemOf } from '../score-index.ts'
 import { hashOf, type Sequence } from '../sequence.ts'
 import { ItemBuffer, KeyTable } from './item-buffer.ts'
 import { sortedPositions } from './sorting.ts'
@@ -92,6 +92,7 @@ function checkSize(bytes: number): void {
 
 /** Returns the items of the score index of a sorted set. */
 function indexOf(encoded: Buffer, count: number): Buffer {
+  if (!hasLongElement(encoded)) return encoded
   work.spend(count * Cost.probe + encoded.length * Cost.byte)
   const index = new ItemBuffer(indexBytesFor(count, encoded.length))
   for (let at = 0; at < encoded.length; ) {
@@ -138,8 +139,10 @@ function appendByHash(sequence: Sequence, encoded: Buffer, count: number, lowest
   const buckets = 2 ** (bits - shift)
   const counts = work.integers(buckets)
   const ends = work.integers(buckets)
-  for (let at = 0, end = 0; at < encoded.length; at = end) {
+  const bucketOfItem = work.integers(count)
+  for (let i = 0, at = 0, end = 0; i < count; i++, at = end) {
     const bucket = (hashAt(encoded, at) >>> shift) & (buckets - 1)
+    bucketOfItem[i] = bucket
     end = sequence.itemEnd(encoded, at)
     counts[bucket] = (counts[bucket] as number) + 1
     ends[bucket] = (ends[bucket] as number) + end - at
@@ -150,12 +153,14 @@ function appendByHash(sequence: Sequence, encoded: Buffer, count: number, lowest
     ends[bucket] = start
     start += bytes
   }
-  for (let at = 0, end = 0; at < encoded.length; at = end) {
-    const bucket = (hashAt(encoded, at) >>> shift) & (buckets - 1)
+  work.spend(count * Cost.probe + encoded.length * Cost.copiedByte)
+  for (let i = 0, at = 0, end = 0; i < count; i++, at = end) {
+    const bucket = bucketOfItem[i] as number
     end = sequence.itemEnd(encoded, at)
     copyBytes(encoded, at, end, buffer, ends[bucket] as number)
     ends[bucket] = (ends[bucket] as number) + end - at
   }
+  work.free(bucketOfItem)
   for (let bucket = 0; bucket < buckets; bucket++) {
     const start = collection.used
     const end = ends[bucket] as number

@@ -2,6 +2,7 @@
  * Item buffer: the items that a command computes, encoded as in a collection. Its memory belongs to
  * the work budget, so it is outside the heap, and valid until the command ends.
  */
+import { crc32 } from 'node:zlib'
 import { copyBytes, NO_BYTES } from '../../lib/bytes.ts'
 import { Cost, work } from '../../model/work.ts'
 import { NULL_MARK, putString, StringReader, stringBytes, stringEnd } from '../item-encoding.ts'
@@ -11,6 +12,8 @@ const INITIAL_BYTES = 256
 /** The slots of a `KeyTable` for each key, at least. Lower: longer searches. */
 const SLOTS_PER_KEY = 1.4
 const NEARBY_PROBES = 8
+/** Longer keys are hashed by native code. They are too few for cache misses to matter. */
+const LONG_KEY_BYTES = 1024
 
 export class ItemBuffer {
   /** The items are in `buffer[0, end)`. An addition may replace the buffer. */
@@ -94,7 +97,7 @@ export class KeyTable {
   findOrAdd(key: Buffer, start: number, end: number, at: number): number {
     const slots = this.#slots
     const { buffer } = this.#items
-    const hash = hashOf(key, start, end)
+    const hash = end - start > LONG_KEY_BYTES ? crc32(key.subarray(start, end)) : hashOf(key, start, end)
     for (let slot = hash >>> this.#shift, probes = 1; ; probes++) {
       work.spend(Cost.probe + (end - start) * Cost.byte)
       const found = (slots[slot] as number) - 1

@@ -13,6 +13,8 @@ import { contentStart, doubleAt, StringReader, stringEnd } from '../item-encodin
 const FEW_ITEMS = 16
 /** A double holds this many bytes of an item, and three bits for how many of them exist. */
 const DIGIT_BYTES = 6
+/** Native code skips a long common prefix in blocks of this size. */
+const BLOCK_BYTES = 1024
 
 /**
  * Sorts the `positions` of strings in `buffer`, and overwrites `numbers`. The sort is stable.
@@ -72,10 +74,16 @@ function commonBytes(buffer: Buffer, positions: Uint32Array, from: number, to: n
   for (let i = from + 1; i < to && common > known; i++) {
     const start = contentStart(buffer, positions[i] as number)
     const most = Math.min(common, stringEnd(buffer, positions[i] as number) - start)
-    for (common = known; common < most && buffer[first + common] === buffer[start + common]; ) common++
+    common = known
+    while (common + BLOCK_BYTES <= most && areBlocksEqual(buffer, first + common, start + common)) common += BLOCK_BYTES
+    while (common < most && buffer[first + common] === buffer[start + common]) common++
     work.spend((common - known) * Cost.byte)
   }
   return common
+}
+
+function areBlocksEqual(buffer: Buffer, one: number, other: number): boolean {
+  return buffer.compare(buffer, one, one + BLOCK_BYTES, other, other + BLOCK_BYTES) === 0
 }
 
 /** Returns a number that has the order of a string's `DIGIT_BYTES` bytes from `offset` on. */
