@@ -220,6 +220,11 @@ export namespace SubscriptionKind {
 
 export interface Payload {
   readonly payload: Buffer;
+  /**
+   * From feature level 1 on, in place of a payload: the next payloads are the fragments of a
+   * message of this length. Each has 1 MiB, except the last.
+   */
+  readonly fragmentedBytes: number;
 }
 
 export interface Hello {
@@ -1027,13 +1032,16 @@ export interface InvalidationsResponse {
 }
 
 function createBasePayload(): Payload {
-  return { payload: Buffer.alloc(0) };
+  return { payload: Buffer.alloc(0), fragmentedBytes: 0 };
 }
 
 export const Payload: MessageFns<Payload> = {
   encode(message: Payload, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.payload.length !== 0) {
       writer.uint32(10).bytes(message.payload);
+    }
+    if (message.fragmentedBytes !== 0) {
+      writer.uint32(21).fixed32(message.fragmentedBytes);
     }
     return writer;
   },
@@ -1057,6 +1065,14 @@ export const Payload: MessageFns<Payload> = {
             }
 
             message.payload = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 21) {
+              break;
+            }
+
+            message.fragmentedBytes = reader.fixed32();
             continue;
           }
         }

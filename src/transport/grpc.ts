@@ -26,11 +26,18 @@ import type {
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import type { Server as TlsServer } from 'node:tls'
 import * as grpc from '@grpc/grpc-js'
-import { MESSAGE_HEADROOM } from '../lib/bytes.ts'
+import { MalformedError, MESSAGE_HEADROOM } from '../lib/bytes.ts'
 import { type Clock, coalesced } from '../lib/clock.ts'
 import { garbage } from '../lib/garbage.ts'
 import { MessagePool } from '../lib/message-pool.ts'
 import { reset, resetAtEnd } from './connection-reset.ts'
+import {
+  decodeAnnouncement,
+  encodeAnnouncement,
+  FRAGMENT_BYTES,
+  MIN_FRAGMENTED_BYTES,
+  Reassembly,
+} from './fragments.ts'
 import { discardUsedBuffers } from './grpc-buffers.ts'
 import { StreamSecurity } from './stream-security.ts'
 import {
@@ -64,10 +71,10 @@ const MIN_POOLED_BYTES = 2048
 const HANG_UP_MS = 100
 
 const CONNECTION_OPTIONS: grpc.ChannelOptions = {
-  'grpc.keepalive_time_ms': 1500,
+  'grpc.keepalive_time_ms': 1000,
   // If a member pauses for longer than this, its streams may break, and writes in flight then have
-  // an unknown outcome.
-  'grpc.keepalive_timeout_ms': 1500,
+  // an unknown outcome. So it must exceed the longest command (model/work.ts).
+  'grpc.keepalive_timeout_ms': 2000,
   'grpc.keepalive_permit_without_calls': 1,
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1000,
@@ -90,7 +97,12 @@ const CONNECTION_OPTIONS: grpc.ChannelOptions = {
  */
 const SERVER_OPTIONS: grpc.ChannelOptions = { ...CONNECTION_OPTIONS, 'grpc.keepalive_time_ms': 10_000 }
 
-type Duplex = grpc.ClientDuplexStream<Buffer, Buffer> | grpc.ServerDuplexStream<Buffer, Buffer>
+/**
+ * What a call carries. A buffer is encoded if it is sent, and decoded if it has arrived. A function
+ * encodes a fragment when its turn has come. A number has arrived as an announced length.
+ */
+type Payload = Buffer | (() => Buffer) | number
+type Duplex = grpc.ClientDuplexStream<Payload, Payload> | grpc.ServerDuplexStream<Payload, Payload>
 
 /**
  * A callback that releases a stream's connection, and is called once when the stream has ended. The
@@ -100,7 +112,7 @@ type Duplex = grpc.ClientDuplexStream<Buffer, Buffer> | grpc.ServerDuplexStream<
  */
 type Release = (cause: 'broken' | 'closed' | 'left') => void
 
-const METHODS: Record<Channel, grpc.MethodDefinition<Buffer, Buffer>> = {
+const METHODS: Record<Channel, grpc.MethodDefinition<Payload, Payload>> = {
   request: methodOf('Request'),
   replication: methodOf('Replication'),
 }
@@ -156,6 +168,7 @@ export class GrpcStreams implements StreamTransport {
   readonly #hangUpLater: () => void
   #accept: AcceptStream | null = null
   #port = 0
+  #mayFragment = false
 
   constructor(clock: Clock, security: StreamSecurity = new StreamSecurity(null, false)) {
     this.#security = security
@@ -185,13 +198,17 @@ export class GrpcStreams implements StreamTransport {
     const service: grpc.ServiceDefinition = Object.fromEntries(CHANNELS.map((channel) => [channel, METHODS[channel]]))
     const handlers = CHANNELS.map((channel) => [
       channel,
-      (call: grpc.ServerDuplexStream<Buffer, Buffer>) => this.#arrived(call, channel),
+      (call: grpc.ServerDuplexStream<Payload, Payload>) => this.#arrived(call, channel),
     ])
     this.#server.addService(service, Object.fromEntries(handlers))
   }
 
   onStream(accept: AcceptStream): void {
     this.#accept = accept
+  }
+
+  allowFragments(): void {
+    this.#mayFragment = true
   }
 
   /** Starts to listen, and resolves with the port. Port 0 selects a free one. */
@@ -301,7 +318,7 @@ export class GrpcStreams implements StreamTransport {
     session.settings({ initialWindowSize: WINDOW_BYTES })
   }
 
-  #arrived(call: grpc.ServerDuplexStream<Buffer, Buffer>, channel: Channel): void {
+  #arrived(call: grpc.ServerDuplexStream<Payload, Payload>, channel: Channel): void {
     if (this.#accept === null) {
       call.end()
       return
@@ -322,7 +339,8 @@ export class GrpcStreams implements StreamTransport {
   }
 
   #track(call: Duplex, handlers: MessageStreamHandlers, release: Release): MessageStream {
-    const stream = openStream(call, handlers, (cause) => {
+    const mayFragment = (): boolean => this.#mayFragment
+    const stream = openStream(call, handlers, mayFragment, (cause) => {
       this.#open.delete(stream)
       release(cause)
     })
@@ -351,17 +369,31 @@ function whenSent(socket: Socket, then: (first: number) => void): void {
   })
 }
 
-function openStream(call: Duplex, handlers: MessageStreamHandlers, release: Release): MessageStream {
+function openStream(
+  call: Duplex,
+  handlers: MessageStreamHandlers,
+  mayFragment: () => boolean,
+  release: Release,
+): MessageStream {
   let over = false
   let queuedBytes = 0
   const memory = new MessagePool()
-  const finish = (reason: string): void => {
+  const reassembly = new Reassembly()
+  const finish = (reason: string, cause: 'broken' | 'closed' = 'broken'): void => {
     if (over) return
     over = true
-    release('broken')
+    release(cause)
     handlers.closed(reason)
   }
-  call.on('data', (message: Buffer) => {
+  call.on('data', (received: Buffer | number) => {
+    let message: Buffer | null = null
+    try {
+      message = reassembly.add(received)
+    } catch (error) {
+      if (!(error instanceof MalformedError)) throw error
+      finish(error.message, 'closed')
+    }
+    if (message === null) return
     if (!over) handlers.message(message)
     garbage.report(message.length)
   })
@@ -379,12 +411,14 @@ function openStream(call: Duplex, handlers: MessageStreamHandlers, release: Rele
       // returned to the pool, and the garbage collector frees it.
       const pooled = headroom >= HEADER_BYTES || length < MIN_POOLED_BYTES ? null : memory.allocate(length)
       pooled?.set(message)
-      call.write(pooled === null ? encodePayload(message, headroom) : encodePayload(pooled, MESSAGE_HEADROOM), () => {
+      const written = (): void => {
         queuedBytes -= length
         // gRPC has copied the message by now, so its memory can be reused.
         if (pooled !== null) memory.free(pooled)
         garbage.report(length)
-      })
+      }
+      if (length >= MIN_FRAGMENTED_BYTES && mayFragment()) writeFragments(call, pooled ?? message, written)
+      else call.write(encodePayload(pooled ?? message, pooled === null ? headroom : MESSAGE_HEADROOM), written)
     },
     get queuedBytes() {
       return queuedBytes
@@ -397,19 +431,32 @@ function openStream(call: Duplex, handlers: MessageStreamHandlers, release: Rele
   }
 }
 
+function writeFragments(call: Duplex, message: Buffer, written: () => void): void {
+  call.write(encodeAnnouncement(message.length))
+  for (let at = 0; at < message.length; at += FRAGMENT_BYTES) {
+    const encode = (): Buffer => {
+      garbage.report(FRAGMENT_BYTES)
+      return encodePayload(message.subarray(at, at + FRAGMENT_BYTES))
+    }
+    call.write(encode, at + FRAGMENT_BYTES < message.length ? undefined : written)
+  }
+}
+
 /**
- * A method of the service `Peer`, with serializers for the single `bytes` field (field 1, wire type
- * 2). It is written out here, because parsing `peer.proto` would delay every start.
+ * A method of the service `Peer`, with serializers for `Payload`. It is written out here, because
+ * parsing `peer.proto` would delay every start.
  */
-function methodOf(name: string): grpc.MethodDefinition<Buffer, Buffer> {
+function methodOf(name: string): grpc.MethodDefinition<Payload, Payload> {
+  const serialize = (sent: Payload): Buffer => (typeof sent === 'function' ? sent() : (sent as Buffer))
+  const deserialize = (encoded: Buffer): Payload => decodeAnnouncement(encoded) ?? decodePayload(encoded)
   return {
     path: `/jackdaw.peer.v1.Peer/${name}`,
     requestStream: true,
     responseStream: true,
-    requestSerialize: (payload) => payload,
-    requestDeserialize: decodePayload,
-    responseSerialize: (payload) => payload,
-    responseDeserialize: decodePayload,
+    requestSerialize: serialize,
+    requestDeserialize: deserialize,
+    responseSerialize: serialize,
+    responseDeserialize: deserialize,
   }
 }
 

@@ -32,7 +32,7 @@ export interface NetworkOptions {
 
 export type Arriving = 'packet' | 'exchange' | 'message'
 
-/** How long a stream survives a cut: keepalive is sent every 1.5 s with a timeout of 1.5 s. */
+/** How long a stream survives a cut: keepalive is sent every second with a timeout of 2 s. */
 const STREAM_BREAKS_AFTER_MS = 3_000
 const RETRY_MS = 50
 /** The longest message that passes a path with a wrong MTU. */

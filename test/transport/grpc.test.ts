@@ -1,17 +1,24 @@
 /** Streams between members over real gRPC on loopback, and the encoding of their messages. */
 import { execFile } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { connect as connectHttp2, constants } from 'node:http2'
 import { connect, createServer } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { gzipSync } from 'node:zlib'
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import * as proto from '../../src/generated/peer.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
+import { decode } from '../../src/lib/protobuf.ts'
+import { encodeAnnouncement, FRAGMENT_BYTES, MIN_FRAGMENTED_BYTES, Reassembly } from '../../src/transport/fragments.ts'
 import { decodePayload, encodePayload, GrpcStreams } from '../../src/transport/grpc.ts'
 import {
   CHANNELS,
   type Channel,
+  MAX_MESSAGE_BYTES,
   type MessageStream,
   type MessageStreamHandlers,
 } from '../../src/transport/transport.ts'
@@ -479,6 +486,59 @@ test('a dialler can send megabytes before the other end reads', async () => {
   } finally {
     session.destroy()
     streams.close()
+  }
+})
+
+for (const isAllowed of [true, false]) {
+  test(`very large messages arrive in order, and travel ${isAllowed ? 'in fragments' : 'whole by default'}`, () =>
+    between(async (a, b, address, arrived) => {
+      let longestFrame = 0
+      const observe = (message: unknown): void => {
+        const { stream } = message as { readonly stream: Duplex }
+        const write = stream._write.bind(stream)
+        stream._write = (frame: Buffer, ...rest) => {
+          longestFrame = Math.max(longestFrame, frame.length)
+          write(frame, ...rest)
+        }
+      }
+      const events = ['http2.client.stream.created', 'http2.server.stream.created']
+      for (const event of events) subscribe(event, observe)
+      if (isAllowed) for (const streams of [a, b]) streams.allowFragments()
+      const near = dial(a, address, 'request')
+      near.stream?.send(Buffer.from('hello'))
+      await until(() => arrived[0]?.[1].messages.pop() !== undefined, 'the first message')
+      for (const event of events) unsubscribe(event, observe)
+      const ends = [near, (arrived[0] as (typeof arrived)[0])[1]]
+      const messages = [MIN_FRAGMENTED_BYTES, MIN_FRAGMENTED_BYTES + 1, 5].map((bytes) => randomBytes(bytes))
+      for (const message of messages) {
+        const reused = Buffer.from(message)
+        for (const { stream } of ends) stream?.send(reused)
+        reused.fill(0)
+      }
+      for (const end of ends) {
+        await until(() => end.messages.length === messages.length && end.stream?.queuedBytes === 0, 'all messages')
+        assert.ok(messages.every((message, i) => message.equals(end.messages[i] as Buffer)))
+      }
+      assert.is(longestFrame < 2 * FRAGMENT_BYTES, isAllowed)
+    }))
+}
+
+test('fragments are announced as peer.proto says', () => {
+  assert.is(encodeAnnouncement(0x01020304).toString('hex'), '1504030201')
+  assert.is(decode(proto.Payload, encodeAnnouncement(9_000_000)).fragmentedBytes, 9_000_000)
+})
+
+test('fragments that contradict their announcement are rejected', () => {
+  const full = Buffer.alloc(FRAGMENT_BYTES)
+  for (const sequence of [
+    [MAX_MESSAGE_BYTES + 1],
+    [MAX_MESSAGE_BYTES, Buffer.alloc(100)],
+    [FRAGMENT_BYTES + 1, full, full],
+    [FRAGMENT_BYTES + 1, full, 1],
+  ]) {
+    const reassembly = new Reassembly()
+    for (const received of sequence.slice(0, -1)) assert.is(reassembly.add(received), null)
+    assert.throws(() => reassembly.add(sequence.at(-1) as Buffer | number), /peer/)
   }
 })
 
