@@ -40,7 +40,7 @@ RUN ln -s /app/jackdaw-cli.js /usr/local/bin/jackdaw
 # Node creates its files for their owner only.
 ENV NODE_COMPILE_CACHE=/app/compile-cache \
     NODE_COMPILE_CACHE_PORTABLE=1
-RUN node --heap-growing-percent=100 --no-parallel-scavenge --no-lazy --no-flush-bytecode main.js --version \
+RUN node --heap-growing-percent=100 --no-parallel-scavenge main.js --version \
     && node jackdaw-cli.js --version && chmod -R a+rX compile-cache
 # `docker restart` keeps the entries here, and a volume keeps them longer. Without a writable /data,
 # set JACKDAW_DATA_DIR to nothing.
@@ -52,4 +52,4 @@ EXPOSE 8080 6379 6380 31337 50051 7946/tcp 7946/udp 7947 9090
 # The server is process 1 and handles SIGTERM and SIGINT itself. The entry point of the base image
 # would start a shell first. NODE_OPTIONS does not allow these flags, and the compile cache above
 # must be filled with the same flags.
-ENTRYPOINT ["node", "--heap-growing-percent=100", "--no-parallel-scavenge", "--no-lazy", "--no-flush-bytecode", "/app/main.js"]
+ENTRYPOINT ["node", "--heap-growing-percent=100", "--no-parallel-scavenge", "/app/main.js"]

@@ -15,9 +15,6 @@
  * V8 has one thread for compilers and collections instead of four. A change of members makes it
  * compile much code at once, and four threads take the cores, or the CPU quota, from the requests.
  * The young generation is too small to be worth waiting for that thread.
- *
- * All functions are compiled at the start and stay compiled, which costs 14 MiB. Otherwise a change
- * of members compiles its code while requests wait.
  */
 export const NODE_FLAGS: readonly string[] = [
   '--max-semi-space-size=2',
@@ -25,8 +22,6 @@ export const NODE_FLAGS: readonly string[] = [
   '--heap-growing-percent=100',
   '--v8-pool-size=1',
   '--no-parallel-scavenge',
-  '--no-lazy',
-  '--no-flush-bytecode',
 ]
 
 /**
