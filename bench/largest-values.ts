@@ -103,13 +103,13 @@ const WAYS: Readonly<Record<string, Way>> = {
 
 const placeholders: Record<string, string> = {
   LUA,
-
   VERSION: formatVersion({ ms: 1, counter: 0, writer: 'a' }),
 }
-const failures: string[] = []
 let passed = 0
+let failed = 0
 let pods: Pod[] = []
 let primaryAt = 0
+let failedOver = 0
 let running = 'the start'
 const primary = (): Pod => pods[primaryAt] as Pod
 const forwarder = (): Pod => pods.at(primaryAt - 1) as Pod
@@ -135,7 +135,8 @@ async function ask(command: string): Promise<string> {
     if (!reply.startsWith('-')) return reply.slice(reply.startsWith('$') ? reply.indexOf('\n') + 1 : 1, -2)
     // To repeat a large write would only add to the backlog.
     if (reply.startsWith('-NOTCONFIRMED') && /^(LOAD|COPY)/.test(command)) return ask(SETTLE)
-    if (!TIMED_OUT.test(reply.slice(1)) || retries === MAX_RETRIES) throw new Error(`${command}: ${reply}`)
+    const isTemporary = TIMED_OUT.test(reply.slice(1)) || reply.includes('Try again')
+    if (!isTemporary || retries === MAX_RETRIES) throw new Error(`${command}: ${reply}`)
     if (retries % 10 === 0) console.log(`${command} is repeated: ${reply.trim()}`)
     await pause(RETRY_MS)
   }
@@ -222,19 +223,24 @@ async function run(shape: Shape, text: string, way: string, count: number): Prom
     (TIMED_OUT.test(error) && !/64 MiB|hash tag/.test(error)) ||
     (stallMs > commands.length * STALL_MS && !(await isLikeValkey(shape, commands, stallMs)))
   check(!BROKEN.test(error) && (options.small || way === 'clients' || !(await isSlow())), line)
+  const before = failedOver
+  failedOver = await total('slots_failed_over_total')
+  if (failedOver > before) check(false, `${running}: a primary was deposed`)
   return error
 }
 
 function check(isMet: boolean, what: string): void {
   if (isMet) passed++
-  else failures.push(what)
+  else {
+    failed++
+    console.log(`FAIL ${what}`)
+  }
 }
 
 async function walk(shape: Shape, cases: readonly string[]): Promise<void> {
   running = `${shape.name}: the fill`
   await fill(shape)
   const length = await lengthOf('L')
-  const failedOver = await total('slots_failed_over_total')
   console.log(`\n${shape.name}: length ${length}`)
   for (const text of cases) {
     let count = mostRepetitions(text, shape.item, SCALE) ?? length
@@ -252,7 +258,6 @@ async function walk(shape: Shape, cases: readonly string[]): Promise<void> {
       if (isChanged) await ask('COPY L K REPLACE')
     }
   }
-  check((await total('slots_failed_over_total')) === failedOver, `${shape.name}: a primary was deposed`)
   check((await total('anti_entropy_slots_total')) === 0, `${shape.name}: a replica differed`)
 }
 
@@ -264,6 +269,7 @@ async function restart(): Promise<void> {
   await Promise.all(pods.map((pod) => pod.end()))
   pods = await Promise.all(pods.map((pod) => pod.successor()))
   const after = await state()
+  failedOver = await total('slots_failed_over_total')
   console.log(`restart: ${before} before, ${after} after`)
   check(after === before, `a restart has changed the lengths from ${before} to ${after}`)
 }
@@ -276,6 +282,7 @@ placeholders['PAYLOAD'] = await ask('DUMP T')
 placeholders['SHA'] = await ask('SCRIPT LOAD LUA')
 for (let first = 0; first < FILLER.keys; first += 100)
   await primary().send(Array.from({ length: 100 }, (_, i) => ['SET', `filler:${first + i}`, FILLER.value]))
+failedOver = await total('slots_failed_over_total')
 const chosen = shapesOf(SCALE)
   .map((shape) => ({
     shape,
@@ -289,6 +296,5 @@ for (const [i, { shape, cases }] of chosen.entries()) {
   if (next === undefined || (!options.small && shape.name.includes('smallest'))) await restart()
 }
 await Promise.all(pods.map((pod) => pod.end()))
-for (const failure of failures) console.log(`FAIL ${failure}`)
-console.log(`${passed} passed, ${failures.length} failed`)
-process.exitCode = failures.length === 0 ? 0 : 1
+console.log(`${passed} passed, ${failed} failed`)
+process.exitCode = failed === 0 ? 0 : 1
