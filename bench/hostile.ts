@@ -6,25 +6,20 @@
  */
 import { setMaxListeners } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { readMachine } from '../src/config/machine.ts'
 import { readOptions } from '../src/config/options.ts'
 import { freePorts } from '../test/support/free-ports.ts'
 import { RawClient } from '../test/support/raw-resp.ts'
-import { runProgram } from './children.ts'
 import { joinGroup, removeGroup } from './control-group.ts'
 import { ATTACKS, type Attack } from './hostile-clients.ts'
+import { bundledMain } from './image.ts'
 import { Loader, REDIS } from './loader.ts'
 import { BOTH_CORES, HOST } from './machine.ts'
 import type { Section } from './report.ts'
 import type { Plan } from './rounds.ts'
 import type { ServerProcess } from './server-process.ts'
 import { jackdawMembers } from './servers.ts'
-import { temporaryFolder } from './temporary-folder.ts'
 
-const BUNDLE = fileURLToPath(new URL('../scripts/bundle.ts', import.meta.url))
-const BUNDLE_MS = 60_000
 const MIB = 2 ** 20
 const LIMITS_MIB = [512, 768, 4096]
 /** As in `Dockerfile`. */
@@ -34,11 +29,10 @@ const VALUE = 'x'.repeat(8000)
 const FILL_SHARE = 1.6
 
 export async function measureHostile({ quick }: Plan): Promise<Section> {
-  const folder = temporaryFolder('bundle')
-  await runProgram(process.execPath, [BUNDLE, folder], BUNDLE_MS)
+  const main = await bundledMain()
   const rows: string[][] = []
   for (const limitMib of quick ? LIMITS_MIB.slice(0, 1) : LIMITS_MIB)
-    rows.push(await attack(join(folder, 'dist/main.js'), limitMib, quick ? 6 : 10))
+    rows.push(await attack(main, limitMib, quick ? 6 : 10))
   return {
     title: 'A full pod under hostile clients',
     text: `The memory of the attacked one of three members, in MiB, as the kernel counts it for the limit. It was not killed. The attacks: ${Object.keys(ATTACKS).join('; ')}.`,

@@ -4,6 +4,7 @@ import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { Network } from '../../test/support/namespaces.ts'
 import { type Flags, NetworkedMembers, RESP_PORT } from '../../test/support/networked-members.ts'
 import { RawClient } from '../../test/support/raw-resp.ts'
+import { imageCommand } from '../image.ts'
 
 export interface MembersPlan {
   readonly hosts: number
@@ -19,9 +20,11 @@ export async function withMembers<T>(
   measure: (members: NetworkedMembers, network: Network) => Promise<T>,
 ): Promise<T> {
   const { hosts, flags = {} } = plan
+  const program = await imageCommand()
   const network = new Network(hosts)
   const members = new NetworkedMembers(network, {
     seeds: hosts,
+    program,
     flags: { 'max-memory-bytes': '2GiB', ...flags },
     wrap: () => ['taskset', '--cpu-list', ALL_CORES],
   })

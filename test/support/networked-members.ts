@@ -26,6 +26,8 @@ export interface MemberOptions {
   /** Number of hosts that are seeds, which all members know from the start. */
   readonly seeds: number
   readonly flags?: Flags
+  /** The command that starts a server. Default: Node with the source. */
+  readonly program?: readonly string[]
   /** Prefix for the command of a host, such as `taskset`. */
   readonly wrap?: (host: number) => readonly string[]
   /** The advertised address of a host, if it is not its own. */
@@ -67,7 +69,7 @@ export class NetworkedMembers {
 
   /** Starts a new process on a host. */
   start(host: number): void {
-    const { seeds, wrap, advertised, flags: given } = this.#options
+    const { seeds, wrap, advertised, flags: given, program = [process.execPath, ...NODE_FLAGS, MAIN] } = this.#options
     const found = (other: number): string => advertised?.(other) ?? this.network.address(other)
     const flags: Flags = {
       name: this.name(host),
@@ -82,13 +84,7 @@ export class NetworkedMembers {
       'log-level': 'info',
       ...given,
     }
-    const [command = '', ...words] = [
-      ...(wrap?.(host) ?? []),
-      ...this.network.on(host),
-      process.execPath,
-      ...NODE_FLAGS,
-      MAIN,
-    ]
+    const [command = '', ...words] = [...(wrap?.(host) ?? []), ...this.network.on(host), ...program]
     const args = [...words, ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)]
     const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] })
     for (const pipe of [child.stdout, child.stderr]) {
