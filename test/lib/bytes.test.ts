@@ -2,7 +2,15 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ByteReader, ByteWriter, compareBytes, endsWith, MalformedError, startsWith } from '../../src/lib/bytes.ts'
+import {
+  ByteReader,
+  ByteWriter,
+  compareBytes,
+  endsWith,
+  LONG_COMPARISON_BYTES,
+  MalformedError,
+  startsWith,
+} from '../../src/lib/bytes.ts'
 
 const test = suite('bytes')
 
@@ -301,6 +309,17 @@ test('a recycled writer passes its large buffer on to the next one, and keeps a 
   writer.recycle()
   assert.ok(writer.buffer === small)
   assert.is(writer.length, 0)
+})
+
+test('ranges with a long common prefix are compared to their ends, and no further', () => {
+  const prefix = 'x'.repeat(LONG_COMPARISON_BYTES - 1)
+  const tails = ['', 'a', 'aa', 'aab', 'ab', 'b']
+  for (const [i, one] of tails.entries()) {
+    for (const [j, other] of tails.entries()) {
+      const [a, b] = [Buffer.from(`z${prefix}${one}z`), Buffer.from(`00${prefix}${other}0`)]
+      assert.is(Math.sign(compareBytes(a, 1, a.length - 1, b, 2, b.length - 1)), Math.sign(i - j))
+    }
+  }
 })
 
 test.run()

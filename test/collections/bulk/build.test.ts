@@ -34,7 +34,9 @@ function built(kind: CollectionKind, keys: readonly Buffer[]): Collection {
 }
 
 test('a sorted set is in order of scores and bytes, and its index finds each element', () => {
-  for (const keys of [3, 30, 3000].map(randomKeys)) {
+  // The index abbreviates elements from 24 bytes on.
+  const short = [23, 24].map((most) => randomKeys(3000).filter(({ length }) => length <= most))
+  for (const keys of [...[3, 30, 3000].map(randomKeys), ...short]) {
     const set = built(ValueKind.SortedSet, keys)
     for (const [rank, key] of keys.toSorted((a, b) => scoreOf(a) - scoreOf(b) || a.compare(b)).entries()) {
       assert(set.items.seek(rank) && set.items.hasKey(key, 0, key.length))
