@@ -19,10 +19,8 @@ export const MIGRATION_ADVICE = 'move the entries with backup and restore (docs/
  * placement gets the next level.
  *
  * 0: everything in version 0.3.0. Every member starts at this level.
- * 1: batches of forwarded requests can contain transactions and scripts. Very large messages are
- *    sent in fragments.
+ * 1: batches of forwarded requests can contain transactions and scripts.
  */
 export const FEATURE_LEVEL = 1
 
 export const BATCHED_UNITS_LEVEL = 1
-export const FRAGMENTS_LEVEL = 1

@@ -37,7 +37,7 @@ import { HybridClock } from '../model/hybrid-clock.ts'
 import { RULE_MS } from '../model/invalidation-rule.ts'
 import type { KeySampler } from '../model/key-sampler.ts'
 import { isLive } from '../model/member-state.ts'
-import { FEATURE_LEVEL, FRAGMENTS_LEVEL, PROTOCOL_MAX, PROTOCOL_MIN } from '../model/peer-protocol.ts'
+import { FEATURE_LEVEL, PROTOCOL_MAX, PROTOCOL_MIN } from '../model/peer-protocol.ts'
 import { setUnshardedDatabases, slotOf, UNSHARDED_SLOT } from '../model/slot.ts'
 import { TimeHistory } from '../model/time-history.ts'
 import { type PeerIdentity, Replication, type ReplicationStats, TICK_MS } from '../replication/index.ts'
@@ -625,7 +625,6 @@ export class Node {
     if (this.#featureLevel.update()) this.#refreshView()
     if (this.#featureLevel.isUnsupported) this.leave(true)
     else this.#store.log?.raiseFeatureLevel(this.#featureLevel.level)
-    if (this.#featureLevel.level >= FRAGMENTS_LEVEL) this.#parts.streams.allowFragments?.()
     const delayMs = this.#replication.tick()
     this.#planTick(this.#ready ? delayMs : TICK_MS)
     if (!this.#ready && !this.#leaving && this.#mayStartFailover() && this.#replication.hasAssignedCopies()) {

@@ -104,6 +104,4 @@ export interface StreamTransport {
   dial(to: Address, channel: Channel, handlers: MessageStreamHandlers): MessageStream
   /** Sets the single handler for incoming streams. */
   onStream(accept: AcceptStream): void
-  /** Declares that all members can read very large messages in fragments (fragments.ts). */
-  allowFragments?(): void
 }

@@ -97,7 +97,7 @@ export class KeyTable {
   findOrAdd(key: Buffer, start: number, end: number, at: number): number {
     const slots = this.#slots
     const { buffer } = this.#items
-    const hash = end - start > LONG_KEY_BYTES ? crc32(key.subarray(start, end)) : hashOf(key, start, end)
+    const hash = end - start > LONG_KEY_BYTES ? hashOfLong(key, start, end) : hashOf(key, start, end)
     for (let slot = hash >>> this.#shift, probes = 1; ; probes++) {
       work.spend(Cost.probe + (end - start) * Cost.byte)
       const found = (slots[slot] as number) - 1
@@ -114,4 +114,9 @@ export class KeyTable {
   free(): void {
     work.free(this.#slots)
   }
+}
+
+/** The end is hashed again, because all keys that end in their own CRC have the same CRC. */
+function hashOfLong(key: Buffer, start: number, end: number): number {
+  return crc32(key.subarray(start, end)) ^ hashOf(key, end - 32, end)
 }

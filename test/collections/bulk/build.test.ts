@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
+import { crc32 } from 'node:zlib'
 import { suite } from 'uvu'
 import { buildCollection, Collection, checkItems, hashOf, ItemBuffer } from '../../../src/collections/index.ts'
 import { findElement } from '../../../src/collections/score-index.ts'
 import { MalformedError } from '../../../src/lib/bytes.ts'
 import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import { type CollectionKind, ValueKind } from '../../../src/model/item.ts'
+import { work } from '../../../src/model/work.ts'
 
 const test = suite('collections: bulk loading')
 
@@ -54,6 +56,15 @@ test('a set with a narrow range of hashes gets short leaves, and its duplicates 
   assert(keys.every((key) => set.items.find(key, 0, key.length)))
   checkItems(ValueKind.Set, itemsOf(ValueKind.Set, keys))
   assert.throws(() => checkItems(ValueKind.Set, itemsOf(ValueKind.Set, [...keys, ...keys.slice(-1)])), MalformedError)
+})
+
+test('long keys that end in their own checksum are checked within the work budget', () => {
+  const keys = Array.from({ length: 2000 }, (_, i) => {
+    const key = Buffer.alloc(1100, `${i},`)
+    key.writeUInt32LE(crc32(key.subarray(0, -4)), key.length - 4)
+    return key
+  })
+  assert.doesNotThrow(() => work.run(() => checkItems(ValueKind.Set, itemsOf(ValueKind.Set, keys))))
 })
 
 test.run()
