@@ -221,8 +221,8 @@ export namespace SubscriptionKind {
 export interface Payload {
   readonly payload: Buffer;
   /**
-   * From feature level 1 on, in place of a payload: the next payloads are the fragments of a
-   * message of this length. Each has 1 MiB, except the last.
+   * In place of a payload: the next payloads are the fragments of a message of this length. Each
+   * has 1 MiB, except the last. Only for a peer whose metadata has the key `jackdaw-fragments`.
    */
   readonly fragmentedBytes: number;
 }

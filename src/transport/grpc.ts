@@ -54,6 +54,8 @@ import { UntrustedConnections, type UntrustedLimits } from './untrusted-connecti
 
 const STREAM_STARTS = 'http2.server.stream.start'
 const STREAM_DIALLED = 'http2.client.stream.created'
+/** The metadata key of a peer that can read fragments. Version 0.3.0 cannot. */
+const READS_FRAGMENTS = 'jackdaw-fragments'
 const WINDOW_BYTES = 4 * 1024 * 1024
 /** The largest protobuf header before a payload: the tag and a length of up to five bytes. */
 const HEADER_BYTES = 6
@@ -168,7 +170,6 @@ export class GrpcStreams implements StreamTransport {
   readonly #hangUpLater: () => void
   #accept: AcceptStream | null = null
   #port = 0
-  #mayFragment = false
 
   constructor(clock: Clock, security: StreamSecurity = new StreamSecurity(null, false)) {
     this.#security = security
@@ -207,10 +208,6 @@ export class GrpcStreams implements StreamTransport {
     this.#accept = accept
   }
 
-  allowFragments(): void {
-    this.#mayFragment = true
-  }
-
   /** Starts to listen, and resolves with the port. Port 0 selects a free one. */
   async listen(host: string, port: number): Promise<number> {
     this.#listener.listen({ host, port })
@@ -230,7 +227,7 @@ export class GrpcStreams implements StreamTransport {
       method.path,
       method.requestSerialize,
       method.responseDeserialize,
-      new grpc.Metadata(),
+      ownMetadata(),
     )
     if (hasKeys && !required) this.#chooseNext(call, to, isSecure)
     const hangUp = (): void => {
@@ -323,6 +320,7 @@ export class GrpcStreams implements StreamTransport {
       call.end()
       return
     }
+    call.sendMetadata(ownMetadata())
     const accept = this.#accept
     const session = this.#connections.get(call.getPeer())?.session
     let handlers: MessageStreamHandlers | null = null
@@ -339,8 +337,7 @@ export class GrpcStreams implements StreamTransport {
   }
 
   #track(call: Duplex, handlers: MessageStreamHandlers, release: Release): MessageStream {
-    const mayFragment = (): boolean => this.#mayFragment
-    const stream = openStream(call, handlers, mayFragment, (cause) => {
+    const stream = openStream(call, handlers, (cause) => {
       this.#open.delete(stream)
       release(cause)
     })
@@ -369,16 +366,17 @@ function whenSent(socket: Socket, then: (first: number) => void): void {
   })
 }
 
-function openStream(
-  call: Duplex,
-  handlers: MessageStreamHandlers,
-  mayFragment: () => boolean,
-  release: Release,
-): MessageStream {
+function openStream(call: Duplex, handlers: MessageStreamHandlers, release: Release): MessageStream {
   let over = false
   let queuedBytes = 0
   const memory = new MessagePool()
   const reassembly = new Reassembly()
+  let mayFragment = false
+  const readMetadata = (metadata: grpc.Metadata): void => {
+    mayFragment = metadata.get(READS_FRAGMENTS).length > 0
+  }
+  if ('metadata' in call) readMetadata(call.metadata)
+  else call.once('metadata', readMetadata)
   const finish = (reason: string, cause: 'broken' | 'closed' = 'broken'): void => {
     if (over) return
     over = true
@@ -417,7 +415,7 @@ function openStream(
         if (pooled !== null) memory.free(pooled)
         garbage.report(length)
       }
-      if (length >= MIN_FRAGMENTED_BYTES && mayFragment()) writeFragments(call, pooled ?? message, written)
+      if (length >= MIN_FRAGMENTED_BYTES && mayFragment) writeFragments(call, pooled ?? message, written)
       else call.write(encodePayload(pooled ?? message, pooled === null ? headroom : MESSAGE_HEADROOM), written)
     },
     get queuedBytes() {
@@ -429,6 +427,12 @@ function openStream(
       release(hasLeft ? 'left' : 'closed')
     },
   }
+}
+
+function ownMetadata(): grpc.Metadata {
+  const metadata = new grpc.Metadata()
+  metadata.set(READS_FRAGMENTS, '1')
+  return metadata
 }
 
 function writeFragments(call: Duplex, message: Buffer, written: () => void): void {

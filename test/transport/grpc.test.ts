@@ -7,6 +7,7 @@ import { connect as connectHttp2, constants } from 'node:http2'
 import { connect, createServer } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { gzipSync } from 'node:zlib'
+import { Client, credentials } from '@grpc/grpc-js'
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -489,39 +490,51 @@ test('a dialler can send megabytes before the other end reads', async () => {
   }
 })
 
-for (const isAllowed of [true, false]) {
-  test(`very large messages arrive in order, and travel ${isAllowed ? 'in fragments' : 'whole by default'}`, () =>
-    between(async (a, b, address, arrived) => {
-      let longestFrame = 0
-      const observe = (message: unknown): void => {
-        const { stream } = message as { readonly stream: Duplex }
-        const write = stream._write.bind(stream)
-        stream._write = (frame: Buffer, ...rest) => {
-          longestFrame = Math.max(longestFrame, frame.length)
-          write(frame, ...rest)
-        }
+test('very large messages travel in fragments, and arrive in order', () =>
+  between(async (a, _b, address, arrived) => {
+    let longestFrame = 0
+    const observe = (message: unknown): void => {
+      const { stream } = message as { readonly stream: Duplex }
+      const write = stream._write.bind(stream)
+      stream._write = (frame: Buffer, ...rest) => {
+        longestFrame = Math.max(longestFrame, frame.length)
+        write(frame, ...rest)
       }
-      const events = ['http2.client.stream.created', 'http2.server.stream.created']
-      for (const event of events) subscribe(event, observe)
-      if (isAllowed) for (const streams of [a, b]) streams.allowFragments()
-      const near = dial(a, address, 'request')
-      near.stream?.send(Buffer.from('hello'))
-      await until(() => arrived[0]?.[1].messages.pop() !== undefined, 'the first message')
-      for (const event of events) unsubscribe(event, observe)
-      const ends = [near, (arrived[0] as (typeof arrived)[0])[1]]
-      const messages = [MIN_FRAGMENTED_BYTES, MIN_FRAGMENTED_BYTES + 1, 5].map((bytes) => randomBytes(bytes))
-      for (const message of messages) {
-        const reused = Buffer.from(message)
-        for (const { stream } of ends) stream?.send(reused)
-        reused.fill(0)
-      }
-      for (const end of ends) {
-        await until(() => end.messages.length === messages.length && end.stream?.queuedBytes === 0, 'all messages')
-        assert.ok(messages.every((message, i) => message.equals(end.messages[i] as Buffer)))
-      }
-      assert.is(longestFrame < 2 * FRAGMENT_BYTES, isAllowed)
-    }))
-}
+    }
+    const events = ['http2.client.stream.created', 'http2.server.stream.created']
+    for (const event of events) subscribe(event, observe)
+    const near = dial(a, address, 'request')
+    near.stream?.send(Buffer.from('hello'))
+    await until(() => arrived[0]?.[1].messages.pop() !== undefined, 'the first message')
+    for (const event of events) unsubscribe(event, observe)
+    const ends = [near, (arrived[0] as (typeof arrived)[0])[1]]
+    ends[1]?.stream?.send(Buffer.from('welcome'))
+    await until(() => near.messages.pop() !== undefined, 'the first response')
+    const messages = [MIN_FRAGMENTED_BYTES, MIN_FRAGMENTED_BYTES + 1, 5].map((bytes) => randomBytes(bytes))
+    for (const message of messages) {
+      const reused = Buffer.from(message)
+      for (const { stream } of ends) stream?.send(reused)
+      reused.fill(0)
+    }
+    for (const end of ends) {
+      await until(() => end.messages.length === messages.length && end.stream?.queuedBytes === 0, 'all messages')
+      assert.ok(messages.every((message, i) => message.equals(end.messages[i] as Buffer)))
+    }
+    assert.ok(longestFrame < 2 * FRAGMENT_BYTES)
+  }))
+
+test('a peer that has not offered to read fragments gets a very large message whole', () =>
+  between(async (_a, _b, address, arrived) => {
+    const options = { 'grpc.max_receive_message_length': -1, 'grpc.enable_http_proxy': 0 }
+    const client = new Client(address, credentials.createInsecure(), options)
+    const call = client.makeBidiStreamRequest('/jackdaw.peer.v1.Peer/Request', encodePayload, decodePayload)
+    call.on('error', () => client.close())
+    await until(() => arrived.length > 0, 'the stream')
+    arrived[0]?.[1].stream?.send(Buffer.alloc(MIN_FRAGMENTED_BYTES))
+    const [message] = (await once(call, 'data')) as [Buffer]
+    call.cancel()
+    assert.is(message.length, MIN_FRAGMENTED_BYTES)
+  }))
 
 test('fragments are announced as peer.proto says', () => {
   assert.is(encodeAnnouncement(0x01020304).toString('hex'), '1504030201')
