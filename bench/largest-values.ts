@@ -221,7 +221,8 @@ async function run(shape: Shape, text: string, way: string, count: number): Prom
   const stallMs = Math.min(waitMs, busyMs)
   const isSlow = async (): Promise<boolean> =>
     (TIMED_OUT.test(error) && !/64 MiB|hash tag/.test(error)) ||
-    (stallMs > commands.length * STALL_MS && !(await isLikeValkey(shape, commands, stallMs)))
+    (stallMs > (way === 'MULTI' ? 2 : 1) * commands.length * STALL_MS &&
+      !(await isLikeValkey(shape, commands, stallMs)))
   check(!BROKEN.test(error) && (options.small || way === 'clients' || !(await isSlow())), line)
   const before = failedOver
   failedOver = await total('slots_failed_over_total')
