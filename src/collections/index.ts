@@ -1,6 +1,6 @@
 /** Lists, sets, hashes, sorted sets and streams, each in the value of one entry. */
 
-export { type BuiltCollection, buildCollection, checkItems } from './bulk/build.ts'
+export { type BuiltCollection, buildChecked, buildCollection } from './bulk/build.ts'
 export * from './bulk/combinations.ts'
 export { ItemBuffer } from './bulk/item-buffer.ts'
 export { sortedPositions, sortItems } from './bulk/sorting.ts'

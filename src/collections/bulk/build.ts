@@ -34,12 +34,14 @@ const collection = new Collection()
 
 /**
  * Builds a collection. Except for a list, the items may be in any order, and their keys must
- * differ. Throws `CacheError` if the collection is too large, or exceeds the work budget.
+ * differ. Throws `CacheError` if the collection is too large, or exceeds the work budget, and
+ * `MalformedError` if a value is missing.
  */
 export function buildCollection(kind: CollectionKind, encoded: Buffer): BuiltCollection {
   checkSize(encoded.length)
   const { items, scores } = collection.create(kind)
   const count = new StringReader(encoded).count() / (items.hasValues ? 2 : 1)
+  if (!Number.isInteger(count)) throw new MalformedError('the last item has no value')
   const isScored = kind === ValueKind.SortedSet
   const order = isScored || kind === ValueKind.Stream ? sortedPositions(encoded, isScored) : null
   work.reserve(encoded.length * Cost.sentByte)
@@ -72,18 +74,19 @@ export function buildCollection(kind: CollectionKind, encoded: Buffer): BuiltCol
   }
 }
 
-/** Throws `MalformedError` unless the items are complete, and their keys differ. */
-export function checkItems(kind: CollectionKind, encoded: ItemBuffer): void {
-  if (kind === ValueKind.List) return
-  const { items } = collection.create(kind)
-  const { buffer, end } = encoded
-  const count = encoded.reader().count() / (items.hasValues ? 2 : 1)
-  if (!Number.isInteger(count)) throw new MalformedError('the last item has no value')
-  const keys = new KeyTable(encoded, count)
-  for (let at = 0; at < end; at = items.itemEnd(buffer, at))
-    if (keys.findOrAdd(buffer, contentStart(buffer, at), stringEnd(buffer, at), at) !== at)
+/** Like `buildCollection`, but throws `MalformedError` if two items have the same key. */
+export function buildChecked(kind: CollectionKind, encoded: Buffer): BuiltCollection {
+  const built = buildCollection(kind, encoded)
+  if (kind === ValueKind.List) return built
+  const { buffer, items, scores } = new Collection().open(built.buffer, built.start, built.end)
+  // In the order of their hashes, the keys pass through the table several times as fast.
+  const all = kind === ValueKind.SortedSet && !hasLongElement(encoded) ? scores : items
+  const keys = new KeyTable(built, built.length)
+  for (let more = all.first(); more; more = all.next())
+    if (keys.findOrAdd(buffer, all.keyStart, all.keyEnd, all.at) !== all.at)
       throw new MalformedError('an item occurs twice')
   keys.free()
+  return built
 }
 
 function checkSize(bytes: number): void {

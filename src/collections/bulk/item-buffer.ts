@@ -70,7 +70,7 @@ export class ItemBuffer {
 }
 
 /**
- * Finds the keys of an `ItemBuffer`: a hash table of their positions, with open addressing.
+ * Finds the keys of encoded items: a hash table of their positions, with open addressing.
  *
  * The highest bits of a hash choose its slot. Sets and hashes are stored in the order of these
  * bits, so their keys pass through the table from its start to its end, with few cache misses. A
@@ -78,12 +78,12 @@ export class ItemBuffer {
  * continues with strides that depend on the lowest bits (double hashing).
  */
 export class KeyTable {
-  readonly #items: ItemBuffer
+  readonly #items: Pick<ItemBuffer, 'buffer'>
   /** The position of a key plus 1, or 0. */
   readonly #slots: Uint32Array
   readonly #shift: number
 
-  constructor(items: ItemBuffer, maxKeys: number) {
+  constructor(items: Pick<ItemBuffer, 'buffer'>, maxKeys: number) {
     const bits = Math.ceil(Math.log2(SLOTS_PER_KEY * maxKeys + 2))
     this.#items = items
     this.#slots = work.integers(2 ** bits)

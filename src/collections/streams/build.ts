@@ -6,7 +6,7 @@
 import { ByteWriter, MalformedError } from '../../lib/bytes.ts'
 import { ValueKind } from '../../model/item.ts'
 import { STREAM_ID_BYTES } from '../../model/stream-id.ts'
-import { type BuiltCollection, buildCollection, checkItems } from '../bulk/build.ts'
+import { type BuiltCollection, buildChecked } from '../bulk/build.ts'
 import { ItemBuffer } from '../bulk/item-buffer.ts'
 import { type Consumer, type Group, Groups, type Pending } from './groups.ts'
 import { extendNode, plainBytesOf, writeNode } from './node.ts'
@@ -68,8 +68,7 @@ export class StreamBuilder {
   finish(): BuiltCollection {
     const { buffer, length } = this.#stream.encodeHead()
     this.#items.addEncoded(buffer, 0, length)
-    checkItems(ValueKind.Stream, this.#items)
-    return buildCollection(ValueKind.Stream, this.#items.view())
+    return buildChecked(ValueKind.Stream, this.#items.view())
   }
 
   #endNode(): void {

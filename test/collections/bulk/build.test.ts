@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { crc32 } from 'node:zlib'
 import { suite } from 'uvu'
-import { buildCollection, Collection, checkItems, hashOf, ItemBuffer } from '../../../src/collections/index.ts'
+import { buildChecked, Collection, hashOf, ItemBuffer } from '../../../src/collections/index.ts'
 import { findElement } from '../../../src/collections/score-index.ts'
 import { MalformedError } from '../../../src/lib/bytes.ts'
 import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
@@ -31,7 +31,7 @@ function itemsOf(kind: CollectionKind, keys: readonly Buffer[]): ItemBuffer {
 }
 
 function built(kind: CollectionKind, keys: readonly Buffer[]): Collection {
-  const { buffer, start, end } = buildCollection(kind, itemsOf(kind, keys).view())
+  const { buffer, start, end } = buildChecked(kind, itemsOf(kind, keys).view())
   return new Collection().open(buffer, start, end)
 }
 
@@ -44,6 +44,7 @@ test('a sorted set is in order of scores and bytes, and its index finds each ele
       assert(set.items.seek(rank) && set.items.hasKey(key, 0, key.length))
       assert(findElement(set, key, 0, key.length))
     }
+    assert.throws(() => built(ValueKind.SortedSet, [...keys, ...keys.slice(0, 1)]), MalformedError)
   }
 })
 
@@ -54,8 +55,7 @@ test('a set with a narrow range of hashes gets short leaves, and its duplicates 
   const set = built(ValueKind.Set, keys)
   assert(set.leaves >= set.content / 1024)
   assert(keys.every((key) => set.items.find(key, 0, key.length)))
-  checkItems(ValueKind.Set, itemsOf(ValueKind.Set, keys))
-  assert.throws(() => checkItems(ValueKind.Set, itemsOf(ValueKind.Set, [...keys, ...keys.slice(-1)])), MalformedError)
+  assert.throws(() => built(ValueKind.Set, [...keys, ...keys.slice(-1)]), MalformedError)
 })
 
 test('long keys that end in their own checksum are checked within the work budget', () => {
@@ -64,7 +64,13 @@ test('long keys that end in their own checksum are checked within the work budge
     key.writeUInt32LE(crc32(key.subarray(0, -4)), key.length - 4)
     return key
   })
-  assert.doesNotThrow(() => work.run(() => checkItems(ValueKind.Set, itemsOf(ValueKind.Set, keys))))
+  assert.doesNotThrow(() => work.run(() => built(ValueKind.Set, keys)))
+})
+
+test('items that all have the same key are refused', () => {
+  for (const kind of [ValueKind.Set, ValueKind.SortedSet])
+    for (const key of ['', 'a', 'a'.repeat(30)])
+      assert.throws(() => built(kind, new Array(100_000).fill(Buffer.from(key))), MalformedError)
 })
 
 test.run()

@@ -10,9 +10,8 @@
 
 import {
   type BuiltCollection,
-  buildCollection,
+  buildChecked,
   Collection,
-  checkItems,
   Groups,
   ItemBuffer,
   MAX_COLLECTION_BYTES,
@@ -202,7 +201,7 @@ export function loadValue(payload: Buffer, maxItemBytes: number = MAX_COLLECTION
 
 class ValueLoader {
   readonly reader: ByteReader
-  readonly #items = new ItemBuffer()
+  readonly #items: ItemBuffer
   /**
    * The remaining budget, in bytes, for the decompressed strings of the value being restored.
    * Limiting the size of the payload is not enough, because compressed strings can expand greatly.
@@ -213,6 +212,8 @@ class ValueLoader {
 
   constructor(reader: ByteReader, maxItemBytes: number) {
     this.reader = reader
+    // A score of 8 bytes gets a length prefix.
+    this.#items = new ItemBuffer(Math.ceil((reader.remaining * 9) / 8))
     this.#itemsLeft = reader.remaining + MAX_EXTRA_ITEMS
     this.#maxItemBytes = maxItemBytes
   }
@@ -220,18 +221,13 @@ class ValueLoader {
   collection(type: number): LoadedValue {
     const { buffer, start, end, kind, length } = STREAM_TYPES.includes(type)
       ? this.#readStream(type)
-      : this.#build(this.#readItems(type))
+      : buildChecked(this.#readItems(type), this.#items.view())
     if (length === 0) throw new MalformedError('the collection is empty')
     return { kind, value: buffer.subarray(start, end) }
   }
 
   string(): Buffer {
     return readString(this.reader, this.#spend)
-  }
-
-  #build(kind: CollectionKind): BuiltCollection {
-    checkItems(kind, this.#items)
-    return buildCollection(kind, this.#items.view())
   }
 
   /** Reads the items of a collection into `#items`, and returns its kind. */
