@@ -172,17 +172,32 @@ function search(
   })
 }
 
+/**
+ * Returns the index of the `nth` match of the current argument from one end, or of the furthest one
+ * if there are fewer. Returns -1 without a match.
+ */
+function indexOf(call: Call, matches: ItemTest, isBackwards: boolean, nth: number): number {
+  const { args, collection } = call
+  const { items } = collection
+  if (!collection.isLarge && !isBackwards && nth === 1)
+    return items.find(args.buffer, args.start, args.end) ? items.index : -1
+  let found = -1
+  let left = nth
+  search(call, matches, isBackwards, items.length, (index) => {
+    found = index
+    return --left > 0
+  })
+  return found
+}
+
 function insert(call: Call): null {
   const { args, collection } = call
   const { items } = collection
   const { buffer } = args
   const isBefore = ((buffer[args.next().start] as number) | LOWER_CASE) === LETTER_B
-  let index = -1
-  search(call, matcherOf(call), false, items.length, (pivot) => {
-    index = pivot + (isBefore ? 0 : 1)
-    return false
-  })
-  if (index < 0) return null
+  const pivot = indexOf(call, matcherOf(call), false, 1)
+  if (pivot < 0) return null
+  const index = pivot + (isBefore ? 0 : 1)
   const item = args.next()
   collection.edit(1, item.end - item.at)
   items.seek(index)
@@ -199,12 +214,7 @@ function remove(call: Call): null {
   const limit = Math.min(Math.abs(most) || length, length)
   const isBackwards = most < 0 && limit < length
   const matches = matcherOf(call)
-  let first = -1
-  let left = isBackwards ? limit : 1
-  search(call, matches, isBackwards, length, (index) => {
-    first = index
-    return --left > 0
-  })
+  const first = indexOf(call, matches, isBackwards, isBackwards ? limit : 1)
   if (first < 0) return null
   // Passing over a whole leaf takes about as long as other commands need for one item.
   if (limit > 1) collection.expectItems((length - first) / LEAF_BYTES)
