@@ -7,7 +7,8 @@
  * full store that evicts nothing. The cases are in `largest/cases.ts`. If one with a count is
  * refused, it is repeated with lower counts, to find a slow command that succeeds. A line has the
  * worst member's longest wait of another client, its CPU time in that wait, and its memory. After
- * each value of smallest items, all members are killed and start from their volumes.
+ * each value of smallest items, all members are killed and start from their volumes. With three
+ * members, one then gets the values again in a snapshot.
  *
  * A wait of over a second for each command fails, unless it is under twice that at Valkey.
  *
@@ -269,10 +270,21 @@ async function restart(): Promise<void> {
   await pause(LOGGED_MS)
   await Promise.all(pods.map((pod) => pod.end()))
   pods = await Promise.all(pods.map((pod) => pod.successor()))
+  if (pods.length > 2) await replaceReplica()
   const after = await state()
   failedOver = await total('slots_failed_over_total')
   console.log(`restart: ${before} before, ${after} after`)
   check(after === before, `a restart has changed the lengths from ${before} to ${after}`)
+}
+
+/** A replica misses a write, and so needs a snapshot of the largest values to become ready. */
+async function replaceReplica(): Promise<void> {
+  running = 'a snapshot for a replica'
+  await findPrimary()
+  const replica = forwarder()
+  await replica.end()
+  await ask(SETTLE)
+  pods[pods.indexOf(replica)] = await replica.successor()
 }
 
 process.on('uncaughtExceptionMonitor', () => console.log(`FAIL ${running}`))

@@ -201,7 +201,7 @@ export class Replicas {
       (replicas[i] as ReplicationSender).memory.add(store.growthBytes, isProtected)
     if (delta !== undefined && entry.valueEnd - entry.valueStart > MIN_DELTA_BYTES) {
       for (const replica of replicas) {
-        if (replica.hasPrevious(entry, slot)) replica.write((frames) => frames.delta(entry, delta))
+        if (replica.sendsDelta(entry, slot)) replica.write((frames) => frames.delta(entry, delta))
         else this.#writeWhole(replica, entry, slot)
       }
       return

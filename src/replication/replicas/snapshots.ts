@@ -16,6 +16,7 @@ import { coalesced } from '../../lib/clock.ts'
 import type { Entry } from '../../model/entry.ts'
 import type { Context } from '../core/context.ts'
 import {
+  CONGESTED_BYTES,
   MAX_SNAPSHOT_ENTRIES,
   MAX_SNAPSHOT_ENTRIES_READ,
   ROUND_MS,
@@ -49,6 +50,7 @@ export class Snapshots {
   readonly #jobs = new Set<Job>()
   #finished: Job[] = []
   #partsInFlight = 0
+  #bytesInFlight = 0
   readonly #continueSoon: () => void
   readonly #continueLater: () => void
 
@@ -91,6 +93,9 @@ export class Snapshots {
 
   #continue(): void {
     if (this.#jobs.size === 0 || this.#partsInFlight >= SNAPSHOT_WINDOW_PARTS) return
+    // A part has at least one entry, and two of the largest would overflow the backlog.
+    if (this.#bytesInFlight >= CONGESTED_BYTES) return
+    const bytesBefore = this.#totals.bytes
     if (!this.#writePart()) {
       // Send a heartbeat, because the replica's acknowledgement will tell whether it has free
       // memory again.
@@ -98,9 +103,12 @@ export class Snapshots {
       this.#continueLater()
       return
     }
+    const bytes = this.#totals.bytes - bytesBefore
     this.#partsInFlight++
+    this.#bytesInFlight += bytes
     this.#sender.onAllAcknowledged(() => {
       this.#partsInFlight--
+      this.#bytesInFlight -= bytes
       this.#continueSoon()
     })
     this.#continueSoon()

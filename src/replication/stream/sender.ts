@@ -36,6 +36,7 @@ import {
   MAX_SNAPSHOT_RETRY_MS,
   SETTLE_MS,
   SILENT_MS,
+  SNAPSHOT_MESSAGE_BYTES,
   SNAPSHOT_RETRY_MS,
   STREAM_WINDOW_BYTES,
 } from '../options.ts'
@@ -415,12 +416,14 @@ export class ReplicationSender {
   }
 
   /**
-   * Whether the replica is expected to have the previous version of the entry, so that sending a
-   * delta is enough. A replica that is not in sync may lack that version, so the first write of
-   * each key is sent whole.
+   * Whether to send a write as a delta. A replica that is not in sync may lack the previous
+   * version, so the first write of each key is sent whole. A large value that would congest the
+   * stream is left to the snapshot instead. Until it arrives, the replica refuses its deltas.
    */
-  hasPrevious({ key, keyStart, keyEnd }: Entry, slot: number): boolean {
+  sendsDelta(entry: Entry, slot: number): boolean {
     if (this.#states[slot] === ReplicaState.InSync) return true
+    const { key, keyStart, keyEnd, bytes } = entry
+    if (bytes > SNAPSHOT_MESSAGE_BYTES && this.backlogBytes + bytes > STREAM_WINDOW_BYTES) return true
     const name = key.toString('latin1', keyStart, keyEnd)
     if (this.#sentWhole.has(name)) return true
     if (this.#sentWhole.size >= MAX_SENT_WHOLE) this.#sentWhole.clear()
