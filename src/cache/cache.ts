@@ -303,8 +303,9 @@ export interface LocalKeys {
   /**
    * Whether this member may still execute operations as the primary of the database. A script that
    * pauses checks this after each pause, because a failover may have happened meanwhile.
+   * `unconfirmed` means that requests wait, because the member is fenced or lacks a majority lease.
    */
-  readonly isOwned: boolean
+  readonly ownership: 'confirmed' | 'unconfirmed' | 'lost'
 
   /**
    * Returns a random key, or `null` if the database is empty. May also return `null` if nearly all

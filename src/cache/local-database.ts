@@ -25,8 +25,10 @@ export class LocalDatabase implements LocalKeys {
     return this.#context.store.slotLive(UNSHARDED_SLOT, this.#index)
   }
 
-  get isOwned(): boolean {
-    return this.#context.ownership.acceptsWrites(UNSHARDED_SLOT)
+  get ownership(): LocalKeys['ownership'] {
+    const { ownership } = this.#context
+    if (ownership.acceptsWrites(UNSHARDED_SLOT)) return 'confirmed'
+    return ownership.isPrimary(UNSHARDED_SLOT) && !ownership.refusesWrites ? 'unconfirmed' : 'lost'
   }
 
   randomKey(): Buffer | null {

@@ -9,7 +9,14 @@
  */
 import type { Clock } from '../lib/clock.ts'
 import { type Protocol, ScriptStopped, TOO_LONG } from './instance.ts'
-import { EXCLUSIVE_SLICE_MS, MAX_BLOCKING_MS, MAX_EXCLUSIVE_MS, PROGRESS_KEYS, PROGRESS_MS } from './options.ts'
+import {
+  EXCLUSIVE_SLICE_MS,
+  MAX_BLOCKING_MS,
+  MAX_EXCLUSIVE_MS,
+  MAX_UNCONFIRMED_MS,
+  PROGRESS_KEYS,
+  PROGRESS_MS,
+} from './options.ts'
 
 /** A database that a running script has to itself: all other requests for it wait. */
 export interface ExclusiveDatabase {
@@ -20,8 +27,8 @@ export interface ExclusiveDatabase {
   call(memory: Buffer, start: number, end: number, protocol: Protocol): Buffer
   /** Returns the number of keys in the database. */
   size(): number
-  /** Returns false if another member may have become the primary of the database. */
-  isOwned(): boolean
+  /** Returns whether this member may write to the database, see `LocalKeys.ownership`. */
+  ownership(): 'confirmed' | 'unconfirmed' | 'lost'
 }
 
 const NOT_OWNED = 'The member may no longer be the primary, so the script was stopped. Its earlier writes may be kept.'
@@ -66,12 +73,21 @@ export class ExclusiveScript {
   }
 
   /**
-   * Yields to the event loop. Rejects with `ScriptStopped` if another member may have become the
-   * primary of the database meanwhile.
+   * Yields to the event loop, and then waits until this member may write, as a new request would.
+   * The script's own writes can keep the replicas so busy that they renew the majority lease late.
+   * This wait does not count toward the time limit. Rejects with `ScriptStopped` if the member has
+   * lost the database, or is not confirmed within `MAX_UNCONFIRMED_MS`.
    */
   async pause(): Promise<void> {
     await new Promise<void>((resolve) => this.#clock.soon(resolve))
-    if (!this.#database.isOwned()) throw new ScriptStopped(NOT_OWNED)
+    const sinceMs = this.#clock.now()
+    let waitedMs = 0
+    while (this.#database.ownership() === 'unconfirmed' && waitedMs < MAX_UNCONFIRMED_MS) {
+      await new Promise<void>((resolve) => this.#clock.after(1, resolve))
+      waitedMs = this.#clock.now() - sinceMs
+    }
+    if (this.#database.ownership() !== 'confirmed') throw new ScriptStopped(NOT_OWNED)
+    this.#deadlineMs += waitedMs
     this.#keys = this.#database.size()
     this.#sliceEndMs = this.#clock.now() + EXCLUSIVE_SLICE_MS
   }

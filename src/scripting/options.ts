@@ -31,6 +31,11 @@ export const PROGRESS_MS = 1000
  * requests to sharded databases wait longer.
  */
 export const EXCLUSIVE_SLICE_MS = 10
+/**
+ * How long a paused script waits for the other members to confirm its member as the primary. Lower:
+ * scripts are stopped halfway on busy machines.
+ */
+export const MAX_UNCONFIRMED_MS = 5000
 
 /**
  * The lowest and highest allowed memory limit of one script. The limit covers the script's values,

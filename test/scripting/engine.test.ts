@@ -1,6 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import type { ExclusiveDatabase } from '../../src/scripting/exclusive-script.ts'
 import { parseScript, type ScriptClient, ScriptEngine, type ScriptInput } from '../../src/scripting/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { encodeCommand, RawClient } from '../support/raw-resp.ts'
@@ -378,7 +379,10 @@ for (const protocol of [2, 3] as const) {
 }
 
 /** Each command takes 0.1 ms. SET adds a key, DEL removes one, and FLUSHDB removes all. */
-async function runExclusively(source: string): Promise<{ reply: string; ms: number; keys: number }> {
+async function runExclusively(
+  source: string,
+  ownershipAt: (ms: number) => ReturnType<ExclusiveDatabase['ownership']> = () => 'confirmed',
+): Promise<{ reply: string; ms: number; keys: number }> {
   const clock = new TickingClock(0.1)
   let keys = 100_000
   const reply = await newEngine(clock).runExclusively(inputOf(source), {
@@ -388,10 +392,26 @@ async function runExclusively(source: string): Promise<{ reply: string; ms: numb
       return ONE
     },
     size: () => keys,
-    isOwned: () => true,
+    ownership: () => {
+      const ownership = ownershipAt(clock.now())
+      if (ownership === 'unconfirmed') setImmediate(() => clock.advance(100))
+      return ownership
+    },
   })
   return { reply: reply.toString('latin1'), ms: clock.now(), keys }
 }
+
+test('an exclusive script waits for a limited time while its member is not confirmed as the primary', async () => {
+  const source = "for i = 1, 8000 do redis.call('GET', i) end return 1"
+  const late = await runExclusively(source, (ms) => (ms < 4000 ? 'unconfirmed' : 'confirmed'))
+  assert.is(late.reply, ':1\r\n')
+  assert.ok(late.ms > 4000)
+  for (const ownership of ['unconfirmed', 'lost'] as const) {
+    const { reply, ms } = await runExclusively(source, () => ownership)
+    assert.match(reply, /^-ERR The member may no longer be the primary/)
+    assert.is(ms > 5000, ownership === 'unconfirmed')
+  }
+})
 
 test('an exclusive script goes on for as long as it makes its database smaller', async () => {
   const { reply, ms, keys } = await runExclusively("for i = 1, 100000 do redis.call('DEL', i) end return 1")

@@ -6,8 +6,9 @@ import { AckMode, type Operation } from '../../src/cache/operation.ts'
 import { DISAGREEMENTS } from '../../src/membership/index.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN, slotOfClientKey, UNSHARDED_SLOT } from '../../src/model/slot.ts'
+import { LEASE_MS, RENEW_MS } from '../../src/replication/options.ts'
 import { BusyClock } from '../support/busy-clock.ts'
-import { type Cluster, cluster, type Instance } from '../support/cluster.ts'
+import { type Cluster, type ClusterOptions, cluster, type Instance } from '../support/cluster.ts'
 import { Disks } from '../support/disks.ts'
 import { ask, deleteOf, getOf, setOf } from '../support/operations.ts'
 import { type Say, SimulatedResp } from '../support/simulated-resp.ts'
@@ -70,10 +71,10 @@ repeat
 until at == '0'`
 
 /** Scripts take time, so one that deletes 5,000 keys has to pause. */
-function startBusy(nodes: number = 3): SimulatedResp {
+function startBusy(nodes: number = 3, options: ClusterOptions['node'] = {}): SimulatedResp {
   const clock = new BusyClock()
   clock.lookMs = 0.25
-  const scene = new SimulatedResp({ nodes, seed: 1, node }, { clock })
+  const scene = new SimulatedResp({ nodes, seed: 1, node: { ...node, ...options } }, { clock })
   scenes.push(scene)
   scene.run.clock.advance(10_000)
   fill(scene.run, 'value', 5000)
@@ -135,13 +136,39 @@ test('the reply to a script that has paused waits for the replicas', async () =>
   assert.ok(reply.startsWith('-') || scene.run.clock.now() - cutMs > 1000, reply)
 })
 
-test('a script that has paused is stopped if its member is fenced', async () => {
-  const scene = startBusy()
+/** Cuts the primary of a store off while it runs a script, until it may no longer write. */
+async function cutOffInScript(): Promise<{ scene: SimulatedResp; primary: Instance; flushed: Promise<string> }> {
+  const scene = startBusy(3, { replicas: 2, partition: 'refuse', ack: AckMode.Replica, evictionPolicy: 'noeviction' })
+  const { clock, instances, network } = scene.run
   const primary = primaryOf(scene.run)
-  const flushed = (await scene.connect(primary.name))('EVAL', FLUSH, '0', 'key:*')
+  const say = await scene.connect(primary.name)
+  for (const { host } of instances.values()) if (host !== primary.host) network.cut(host, primary.host)
+  // The script begins shortly before the earliest end of the majority lease.
+  clock.advance(LEASE_MS - RENEW_MS - 100)
+  const flushed = say('EVAL', FLUSH, '0', 'key:*')
   await untilHalfway(scene)
-  for (const { name } of [...scene.run.instances.values()]) if (name !== primary.name) scene.run.kill(name)
-  assert.match(await flushed, /^-ERR The member may no longer be the primary/)
+  // The script waits for a promise, so it makes no progress in this synchronous call.
+  const { replication } = primary.node.internals
+  scene.run.runUntil(() => !replication.acceptsWrites(UNSHARDED_SLOT), LEASE_MS, 'the end of the lease', 1)
+  return { scene, primary, flushed }
+}
+
+test('a script that has paused writes nothing without a majority lease, and continues with the next one', async () => {
+  const { scene, primary, flushed } = await cutOffInScript()
+  const keys = primary.node.store.slotLive(UNSHARDED_SLOT, 0)
+  for (let i = 0; i < 20; i++) await scene.advance(1)
+  assert.is(primary.node.store.slotLive(UNSHARDED_SLOT, 0), keys)
+  scene.run.network.joinAll()
+  assert.is(await flushed, '$-1')
+  await scene.advance(1000)
+  for (const one of scene.run.instances.values()) assert.is(one.node.store.slotLive(UNSHARDED_SLOT, 0), 0)
+})
+
+test('a script that has paused is stopped if its member stays cut off', async () => {
+  const { primary, flushed } = await cutOffInScript()
+  const keys = primary.node.store.slotLive(UNSHARDED_SLOT, 0)
+  assert.match(await flushed, /^-NOTCONFIRMED/)
+  assert.is(primary.node.store.slotLive(UNSHARDED_SLOT, 0), keys)
 })
 
 test('scripts use any key of the database through any member, also without declaring one', async () => {

@@ -140,7 +140,7 @@ export class Executor {
     const logged = this.#disk.unlessDropped(diskChanges, done)
     const finished = this.#disk.changes > diskChanges ? this.#disk.join(confirmMs, logged) : logged
     if (ack === AckMode.Local) finished(null)
-    else if (!this.#ownership.acceptsWrites(slot) || !this.#ownership.canAcknowledge(slot)) finished(notConfirmed())
+    else if (!this.#ownership.isPrimary(slot) || !this.#ownership.canAcknowledge(slot)) finished(notConfirmed())
     else this.#confirm(slot, ack, true, confirmMs, finished)
   }
 

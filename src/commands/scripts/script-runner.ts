@@ -434,7 +434,7 @@ export class ScriptRunner implements Scripts {
     const atomic = this.#atomicOf(session, input, { execute, database, spansSlots: false, effects: [] }, [])
     const call = this.#callOf({ session, readOnly, atomic })
     return this.#options.engine
-      .runExclusively(input, { call, size: () => local.size, isOwned: () => local.isOwned })
+      .runExclusively(input, { call, size: () => local.size, ownership: () => local.ownership })
       .catch((error: unknown) => this.#failure(error))
   }
 
