@@ -269,7 +269,7 @@ export interface Cluster {
 
   /**
    * Reports the changes of all keys of all databases and members to `listener`, until the returned
-   * function is called. `ready` is called when the listener starts to get changes: during this call
+   * function is called. `ready` is called when the listener gets all changes: during this call
    * if this member already receives all changes, else within a second. If a key changes after
    * `ready`, the listener is told of that change, or gets a reset, within little more than a
    * second.

@@ -34,6 +34,8 @@ interface Notification {
  * they must not use the cache. Defer such work with `Clock.soon`.
  */
 export interface ChangeListener {
+  /** If true, the listener also gets the changes that arrive before all primaries report theirs. */
+  readonly beginsAtOnce?: boolean
   /**
    * Called once for each change of a key: a write or deletion by a client of any member, an expiry,
    * or an eviction. `key` is a latin1 string. `origin` identifies the client that made the change,

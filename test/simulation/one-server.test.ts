@@ -5,7 +5,10 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { HOLD_MS, MAX_QUEUED_BYTES } from '../../src/commands/session/subscriber-handover.ts'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { UNSHARDED_SLOT } from '../../src/model/slot.ts'
 import { accessWith } from '../support/access.ts'
+import type { Instance } from '../support/cluster.ts'
+import { RawClient } from '../support/raw-resp.ts'
 import { rounds } from '../support/rounds.ts'
 import { type Say, SimulatedResp } from '../support/simulated-resp.ts'
 
@@ -178,6 +181,27 @@ test('the flags of CONFIG SET and loaded scripts outlive a rolling update withou
   await scene.roll()
   for (const name of scene.names) assert.is(await flagsAt(scene, name), 'gxE')
   assert.is(await (await scene.connect('jackdaw-2'))(`EVALSHA ${sha} 0`), ':7')
+})
+
+test('a keyspace event during the start of a subscription arrives after its confirmation', async () => {
+  const scene = start({ nodes: 3, seed: 1, node: { unshardedDatabases: 1 } })
+  await scene.advance(10_000)
+  const members = [...scene.run.instances.values()]
+  const { name } = members.find((one) => one.node.isPrimary(UNSHARDED_SLOT)) as Instance
+  await (await scene.connect(name))(`CONFIG SET ${EVENTS} K$`)
+  const address = { host: '127.0.0.1', port: await scene.portOf(name) }
+  const [subscriber, writer] = [await RawClient.connect(address), await RawClient.connect(address)]
+  // Time stands still, so the other members do not learn of the subscription.
+  const turns = setInterval(() => scene.run.clock.advance(0)).unref()
+  await subscriber.exchange([Buffer.from('ECHO begun\r\nSUBSCRIBE __keyspace@0__:a\r\n')], 1)
+  await writer.ask('SET', 'a', '1')
+  clearInterval(turns)
+  await scene.advance(1000)
+  await scene.during(writer.ask('APPEND', 'a', '1'))
+  const [confirmation, message] = (await scene.during(subscriber.exchange([], 2))).map(String)
+  for (const client of [subscriber, writer]) client.close()
+  assert.match(confirmation ?? '', 'subscribe')
+  assert.match(message ?? '', /\nset\r\n$/)
 })
 
 test('the latest CONFIG SET holds at all members after random restarts', async () => {

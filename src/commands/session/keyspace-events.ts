@@ -57,6 +57,8 @@ export class KeyspaceEvents implements ChangeListener {
    * reachable members have the newest value.
    */
   readonly sync: MemberSync
+  /** Some clients, such as Traefik, rely on a subscription without waiting for its confirmation. */
+  readonly beginsAtOnce = true
   readonly #cache: Members
   readonly #pubsub: PubSub
   #flags: ReadonlySet<string>
@@ -110,7 +112,8 @@ export class KeyspaceEvents implements ChangeListener {
 
   changed(key: string, database: number, { notifications, isNew }: KeyEvent): void {
     if (!this.#isWanted) {
-      this.#end()
+      // An earlier end would leave the commands in `#waiting` without a reply.
+      if (this.#isObserving) this.#end()
       return
     }
     if (isNew && this.#flags.has('n')) this.#publish(key, database, 'new')

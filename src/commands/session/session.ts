@@ -306,10 +306,10 @@ export class Session implements Requester, ErrorCounter {
   asking = false
   replyMode: ReplyMode = 'on'
   /**
-   * True during the synchronous part of PUBLISH. If the client is subscribed to the channel itself,
-   * its message is held back so that the reply to PUBLISH is sent first.
+   * True during the synchronous part of PUBLISH, and until a subscription is confirmed. Messages
+   * for this client are then held back, so that the reply to its command is sent first.
    */
-  publishing = false
+  holdsMessages = false
   /**
    * True if the client has asked to be notified before this member stops and closes the connection
    * (CLIENT MAINT_NOTIFICATIONS).

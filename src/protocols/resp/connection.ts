@@ -120,9 +120,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   /** Backpressure: true while execution is stopped because the client does not read its replies. */
   #throttled = false
   /**
-   * Pub/Sub messages that are held back until the command in progress has replied. The first is a
-   * message that the client has published to itself, and later messages queue behind it to keep
-   * their order.
+   * Pub/Sub messages that are held back until the command in progress has replied, see
+   * `Session.holdsMessages`. Later messages queue behind them to keep their order.
    */
   #heldMessages: ((reply: ReplyWriter) => void)[] = []
   #heldMessageBytes = 0
@@ -343,7 +342,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   #pushMessage(bytes: number, write: (reply: ReplyWriter) => void): void {
-    if (!this.session.publishing && this.#heldMessages.length === 0) {
+    if (!this.session.holdsMessages && this.#heldMessages.length === 0) {
       this.send(write)
       return
     }

@@ -64,9 +64,8 @@ export class ChangeStream {
   readonly #parts: ChangeStreamParts
   readonly #listeners = new Set<ChangeListener>()
   /**
-   * Listeners that were just added and do not get key changes yet. They are activated as soon as
-   * every primary has confirmed that it reports its changes to this member, or after `GAP_MS` at
-   * the latest.
+   * Listeners that were just added. They are ready as soon as every primary has confirmed that it
+   * reports its changes to this member, or after `GAP_MS` at the latest.
    */
   #waiting: Waiting[] = []
   /** The streams to the members that have asked for this member's key changes. */
@@ -96,7 +95,7 @@ export class ChangeStream {
 
   /**
    * Adds a listener for the key changes of the whole cluster, and calls `ready` when the listener
-   * starts to get them. That happens at once if this member is alone or already receives the other
+   * gets all of them. That happens at once if this member is alone or already receives the other
    * members' changes, and otherwise within `GAP_MS`. Returns a function that removes the listener.
    */
   observe(listener: ChangeListener, ready: () => void): () => void {
@@ -108,6 +107,7 @@ export class ChangeStream {
       this.#parts.acknowledge()
     }
     this.#waiting.push({ listener, ready, untilMs: nowMs + GAP_MS })
+    if (listener.beginsAtOnce) this.#listeners.add(listener)
     this.tick(nowMs)
     return () => {
       this.#waiting = this.#waiting.filter((waiting) => waiting.listener !== listener)

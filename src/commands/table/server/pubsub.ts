@@ -276,7 +276,9 @@ function subscribe(call: Call, word: string, kind: Kind): void {
     confirmations.push([name, countOf(session, kind)])
   }
   const begin = (ready: () => void): void => session.server.keyspaceEvents.subscribed(ready)
+  session.holdsMessages = true
   replyWhen(call, begin, (reply) => {
+    session.holdsMessages = false
     for (const [name, subscriptions] of confirmations)
       confirm(reply, session, word, Buffer.from(name, 'latin1'), subscriptions)
   })
@@ -328,7 +330,7 @@ function publish(call: Call, kind: ChannelKind): void {
     throw new ReplyError('ERR this channel is reserved for messages between members')
   const channel = kind === 'shard' ? SHARD_CHANNEL : args.copy(1)
   const message = kind === 'shard' ? new ByteWriter(64).block(name).raw(args.bytes(2)).toBuffer() : args.copy(2)
-  session.publishing = true
+  session.holdsMessages = true
   replyWithResult<number>(
     call,
     (done) =>
@@ -337,7 +339,7 @@ function publish(call: Call, kind: ChannelKind): void {
       ),
     (reply, receivers) => reply.integer(receivers),
   )
-  session.publishing = false
+  session.holdsMessages = false
 }
 
 function listChannels(call: Call, kind: ChannelKind): void {
