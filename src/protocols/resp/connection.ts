@@ -691,6 +691,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
       // buffer is freed even if the client keeps its side of the connection open.
       this.source.args.reset(NO_BYTES)
       this.session.answering = null
+      this.#sendHeldMessages()
       if (this.#finalError !== '') this.reply().error(this.#finalError)
       this.end()
     } else if (this.#inputEnded && !this.#commandWaiting && !this.#throttled && !this.#flow.yielded) {
