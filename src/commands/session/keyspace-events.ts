@@ -112,7 +112,7 @@ export class KeyspaceEvents implements ChangeListener {
 
   changed(key: string, database: number, { notifications, isNew }: KeyEvent): void {
     if (!this.#isWanted) {
-      // An earlier end would leave the commands in `#waiting` without a reply.
+      // Keep the listener until it is ready, or the commands in `#waiting` would get no reply.
       if (this.#isObserving) this.#end()
       return
     }
