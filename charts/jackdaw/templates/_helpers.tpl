@@ -5,15 +5,11 @@
 
 {{/* The name of all objects. At most 52 characters, because a label of the pods appends a hyphen and a hash of 10 characters. */}}
 {{- define "jackdaw.fullname" -}}
-{{- include "jackdaw.shortened" (list (include "jackdaw.longName" .) 52) -}}
-{{- end -}}
-
-{{- define "jackdaw.longName" -}}
 {{- $name := default .Release.Name .Values.fullnameOverride -}}
 {{- if and (not .Values.fullnameOverride) (not (contains (include "jackdaw.name" .) .Release.Name)) -}}
 {{- $name = printf "%s-%s" .Release.Name (include "jackdaw.name" .) -}}
 {{- end -}}
-{{- $name -}}
+{{- include "jackdaw.shortened" (list $name 52) -}}
 {{- end -}}
 
 {{/* Arguments: a name and its maximum length. A longer name ends in a hash, so that different names stay different. */}}

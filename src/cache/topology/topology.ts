@@ -103,7 +103,7 @@ export interface MemberStats {
    */
   readonly digest: string
   readonly followers: readonly ReplicaStats[]
-  /** Missing if the member has no data directory, or is of version 0.3.0. */
+  /** Missing if the member has no data directory. */
   readonly volume?: VolumeStats | undefined
 }
 

@@ -87,17 +87,13 @@ async function isEmptyExport(path: string): Promise<boolean> {
   return start?.first.equals(EMPTY_EXPORT) === true
 }
 
-/**
- * Returns the path of the newest backup with entries, or else of the newest one. Version 0.3.0 has
- * written empty backups after good ones.
- */
+/** Returns the path of the newest backup. */
 async function lastBackupIn(folder: string): Promise<string | undefined> {
-  const paths = exportsIn(await readdir(folder)).map((name) => join(folder, name))
-  for (const path of paths) if (!(await isEmptyExport(path))) return path
-  return paths[0]
+  const [name] = exportsIn(await readdir(folder))
+  return name && join(folder, name)
 }
 
-/** Opens a backup file. If `path` is a folder, opens its newest backup with entries. */
+/** Opens a backup file. If `path` is a folder, opens its newest backup. */
 export async function openFile(
   path: string,
 ): Promise<{ readonly file: Readable & { readonly bytesRead: number }; readonly bytes: number }> {

@@ -47,10 +47,7 @@ const KEPT_MS = 10_000
  * is a number.
  */
 const REST = 'rest-'
-/**
- * The cursor for a page of an image: the ID of the image and the number of the page. It has only
- * digits, as the command line of 0.3.0 expects, and so many that a member of 0.3.0 refuses it.
- */
+/** The cursor for a page of an image: the ID of the image and the number of the page. */
 const IMAGE_CURSOR = /^(\d{10})(\d{10})$/
 
 /** One piece of an exported entry. EXPORT splits a large value into several pieces. */
