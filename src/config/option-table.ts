@@ -436,8 +436,8 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'integer', unit: 'ms', min: 1000, max: 3_600_000 },
     fallback: 30_000,
     doc:
-      'How long a starting member waits for expected members that it cannot reach. Then it serves without them. It does not wait for pods that do not run ' +
-      'according to Kubernetes. With a data directory, `maxAbsenceMs` applies too.',
+      'How long a starting member waits for expected members that it cannot reach. Then it serves without them, unless Kubernetes reports ' +
+      'one of them as ready. It does not wait for pods that do not run. With a data directory, `maxAbsenceMs` applies too.',
     higher: 'members that find each other late still start as one cache; a member that is alone serves later',
     lower:
       'a member that is alone serves earlier; members that find each other later start as separate caches, of which one wins for each slot',

@@ -26,13 +26,10 @@ export interface Candidate {
   readonly stopping: boolean
   /** Set if the pod lacks the label that the client Services select. */
   readonly lacksLabel?: true
-  /**
-   * Two flags for the Kubernetes Service that routes to the primary: whether the pod lacks the
-   * label that this Service selects, and whether the pod is not ready. Both flags are absent if no
-   * such label is configured.
-   */
+  /** Set if the pod lacks the label that the Service of the primary selects. */
   readonly lacksPrimaryLabel?: true
-  readonly isUnready?: true
+  /** Set if Kubernetes reports the pod as ready. */
+  readonly isReady?: true
   /** The Kubernetes node of the pod, once it is scheduled. */
   readonly node?: string
   /** The memory limit in the spec of the pod. Set only for the pod of this process. */

@@ -231,7 +231,7 @@ export class StatefulSetPods {
       stopping: typeof metadata?.deletionTimestamp === 'string',
       ...(lacks(this.#serviceLabel) ? { lacksLabel: true } : {}),
       ...(lacks(this.#primaryLabel) ? { lacksPrimaryLabel: true } : {}),
-      ...(this.#primaryLabel !== undefined && !isReady(status?.conditions) ? { isUnready: true } : {}),
+      ...(isReady(status?.conditions) ? { isReady: true } : {}),
       ...(typeof spec?.nodeName === 'string' ? { node: spec.nodeName } : {}),
       ...(memoryLimitBytes === null ? {} : { memoryLimitBytes }),
     }
@@ -280,7 +280,7 @@ function isSame(a: Candidate, b: Candidate): boolean {
     a.stopping === b.stopping &&
     a.lacksLabel === b.lacksLabel &&
     a.lacksPrimaryLabel === b.lacksPrimaryLabel &&
-    a.isUnready === b.isUnready &&
+    a.isReady === b.isReady &&
     a.node === b.node &&
     a.memoryLimitBytes === b.memoryLimitBytes
   )

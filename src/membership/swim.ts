@@ -164,9 +164,9 @@ export class Swim {
    * within the last 15 s, or `null` if there was no such failure.
    */
   get disagreement(): keyof typeof DISAGREEMENTS | null {
-    if (this.#parts.keysDiffer?.() === true) return 'keys'
     if (this.#differs('protocol')) return 'protocol'
     if (this.#differs('sharding')) return 'sharding'
+    if (this.#parts.keysDiffer?.() === true) return 'keys'
     // If this member is being probed but has not joined, the network probably loses large packets.
     // The peer has evidently received this member's small join request, but the peer's large
     // response with the member list has not arrived.

@@ -89,6 +89,16 @@ export class ClusterMembers implements Members {
     return this.#options.usesKubernetes
   }
 
+  /**
+   * Whether a member of this cluster has recently failed to join this one. On Kubernetes, other
+   * member keys do not count: a pod of another release may have got the address of a lost pod, and
+   * the readiness of the pods shows whether a cache is running (`start-gate.ts`).
+   */
+  get hasIncompatibleMember(): boolean {
+    const { disagreement } = this.#membership
+    return disagreement !== null && !(disagreement === 'keys' && this.#options.usesKubernetes)
+  }
+
   memberUp(name: string, decommissioned: boolean): void {
     this.#ring.memberUp(name, decommissioned)
     this.#awaited.memberUp(name)
@@ -227,7 +237,7 @@ export class ClusterMembers implements Members {
   mayStartAlone(): boolean {
     const { isLoaded, candidates, wanted } = this.#snapshot
     const { name, startWaitMs } = this.#options
-    if (!isLoaded || !this.#isViewLoaded || this.#membership.disagreement !== null) return false
+    if (!isLoaded || !this.#isViewLoaded || this.hasIncompatibleMember) return false
     if (candidates.every((other) => other.name === name) && wanted.every((other) => other === name)) return true
     const waitedMs = this.#clock.now() - this.#discoveredMs
     return waitedMs >= startWaitMs || (waitedMs >= NOT_RUNNING_MS && this.unknown().length === 0)

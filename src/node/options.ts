@@ -25,6 +25,12 @@ export const TRANSFER_CHECK_MS = 20
  */
 export const NOT_RUNNING_MS = 5_000
 /**
+ * Starting pods that do not reach each other give up waiting at this interval, or at that of
+ * `startWaitMs` if it is shorter. It must cover a readiness probe and its report to the other pods.
+ * Higher: a pod that is really alone serves later.
+ */
+export const START_TURN_MS = 15_000
+/**
  * A member can hear of another process that gossip does not know, for example as the primary of a
  * slot. If gossip still does not know the process after this time, the process is assumed to have
  * ended.

@@ -123,7 +123,7 @@ export class ServiceLabel {
     const { clock, isPrimary, labels, membership } = this.#parts
     if (labels?.hasPrimary !== true) return
     const own = isPrimary() ? this.#pods.find(({ uid }) => uid === membership.self().meta.uid) : undefined
-    const serves = own !== undefined && !own.lacksPrimaryLabel && !own.lacksLabel && !own.isUnready
+    const serves = own !== undefined && !own.lacksPrimaryLabel && !own.lacksLabel && own.isReady
     for (const pod of this.#pods) {
       const member = membership.member(pod.name)
       // The pod of an unreachable member keeps the label `primary`, because that member may be the

@@ -619,6 +619,10 @@ export class Replication {
     return this.#lifecycle.hasAssignedCopies()
   }
 
+  get hasPeerWithSlots(): boolean {
+    return this.#routingTables.hasPeerWithSlots
+  }
+
   replicationLinks(): { dialled(link: PeerLink): PeerLinkEvents; accepted(link: PeerLink): PeerLinkEvents } {
     return {
       dialled: (link) => this.#dialled(link),

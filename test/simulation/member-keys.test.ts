@@ -6,8 +6,8 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SecretKeys } from '../../src/lib/secret-keys.ts'
-import { KeyRing } from '../../src/membership/index.ts'
-import { type Cluster, cluster, type Instance } from '../support/cluster.ts'
+import { KeyRing, SignedExchanges } from '../../src/membership/index.ts'
+import { type Cluster, cluster } from '../support/cluster.ts'
 import { HostClock } from '../support/fake-clock.ts'
 import { Workload } from '../support/workload.ts'
 
@@ -84,9 +84,8 @@ for (const [index, [what, before, after]] of MISTAKES.entries()) {
     const workload = new Workload(run, WORKLOAD)
     keyed.next = { keys: after, verifies: after.length > 0 }
     const last = run.platform.nameOf(2)
-    let wrong: Instance | null = null
     run.stop(last, () => {
-      wrong = run.start(last)
+      const wrong = run.start(last)
       // Clients do not reach a pod that is not ready.
       wrong.accepting = false
       for (const { host } of run.instances.values()) {
@@ -95,14 +94,27 @@ for (const [index, [what, before, after]] of MISTAKES.entries()) {
       }
     })
     run.clock.advance(60_000)
-    assert.equal((wrong as Instance | null)?.node.ready(), {
-      ok: false,
-      reason: 'another member has no member key, or other ones',
-    })
+    assert.match(run.instance(last).node.ready().reason, /^another member has no member key, or other ones; /)
     keyed.next = { keys: before, verifies: before.length > 0 }
     run.stop(last, () => run.start(last))
     run.clock.advance(30_000)
     assertUnharmed(run, workload)
+  })
+}
+
+for (const replaced of [['jackdaw-1'], ['jackdaw-0', 'jackdaw-1']]) {
+  test(`a stranger at the address of a lost pod does not keep ${replaced.join(' and ')} from starting`, () => {
+    const { run } = new Keyed(15, [OLD], true)
+    const { host } = run.instance('jackdaw-2')
+    run.kill('jackdaw-2')
+    const clock = new HostClock(run.clock)
+    const ring = new KeyRing(SecretKeys.parse([NEW]), true)
+    new SignedExchanges(run.network.host(host, clock).exchanges(7946), ring, run.random, clock).onExchange(() => {})
+    for (const name of replaced) run.kill(name)
+    for (const name of replaced) run.start(name)
+    run.untilReady(40_000)
+    assert.is(run.instance('jackdaw-1').node.internals.membership.disagreement, 'keys')
+    run.close()
   })
 }
 

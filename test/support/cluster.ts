@@ -51,6 +51,9 @@ const PEER_PORT = 7947
  */
 const DRAIN_MS = 3000
 const LAST_REQUESTS_MS = 500
+const PROBE_MS = 2000
+/** Kubernetes takes this long to mark the pods of a lost node as not ready. */
+export const NODE_GRACE_MS = 50_000
 
 export interface StartOptions {
   /** Default: the same for all members. */
@@ -99,6 +102,8 @@ export class Cluster {
   readonly #wallOffsetsMs = new Map<string, number>()
   /** Processes with a planned stop, and the callbacks for their end. */
   readonly #stops = new Map<Instance, () => void>()
+  /** When the node of a pod was lost, by the name of the pod. */
+  readonly #lostMs = new Map<string, number>()
   watcher: Watcher | null = null
   /** Called when a process has exited because it has heard of a newer one with its name. */
   onExit: ((instance: Instance) => void) | null = null
@@ -109,6 +114,16 @@ export class Cluster {
     this.random = new SeededRandom(options.seed)
     this.network = new MemoryNetwork(this.clock, new SeededRandom(options.seed ^ 0x5eed), options.network)
     this.platform = new Platform(options.nodes)
+    this.#probe()
+  }
+
+  #probe(): void {
+    this.platform.probe((name) => {
+      const instance = this.instances.get(name)
+      if (instance !== undefined) return !instance.clock.paused && instance.node.ready().ok
+      return this.clock.now() - (this.#lostMs.get(name) ?? -NODE_GRACE_MS) < NODE_GRACE_MS ? undefined : false
+    })
+    this.clock.after(PROBE_MS, () => this.#probe())
   }
 
   startAll(): void {
@@ -219,6 +234,7 @@ export class Cluster {
     this.instances.delete(name)
     instance.node.close()
     this.network.kill(instance.host, silent)
+    if (silent) this.#lostMs.set(name, this.clock.now())
     this.watcher?.ended(instance)
     this.#stopped(instance)
   }

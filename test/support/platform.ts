@@ -13,6 +13,7 @@ interface Pod {
   isStopped: boolean
   lacksLabel: boolean
   lacksPrimaryLabel: boolean
+  isReady: boolean
   memoryLimitBytes?: number
 }
 
@@ -22,8 +23,8 @@ export class Platform {
   allowsLabels = false
   /** There is also a Service of the primary. */
   hasPrimaryLabel = false
-  /** The pods that are not ready. */
-  readonly #unready = new Set<string>()
+  /** The readiness that the API reports for these pods, whatever their probes say. */
+  readonly #fixedReadiness = new Map<string, boolean>()
   /** The time until a change of a label takes effect, and again until its response. */
   patchMs = 40
   /** Called when the process with the clock `by` asks for the removal. */
@@ -50,7 +51,8 @@ export class Platform {
     const known = this.#pods.get(name)
     const lacksLabel = known?.uid === uid && known.lacksLabel
     const lacksPrimaryLabel = known?.uid === uid && known.lacksPrimaryLabel
-    this.#pods.set(name, { name, uid, address, stopping: false, isStopped: false, lacksLabel, lacksPrimaryLabel })
+    const isReady = known?.uid === uid && known.isReady
+    this.#pods.set(name, { name, uid, address, stopping: false, isStopped: false, lacksLabel, lacksPrimaryLabel, isReady })
     this.#tell()
   }
 
@@ -98,9 +100,16 @@ export class Platform {
     return [...this.#pods.values()].filter((pod) => !pod.lacksLabel && !pod.lacksPrimaryLabel).map(({ name }) => name)
   }
 
+  /** Runs the readiness probe of each pod. `undefined`: its kubelet reports nothing. */
+  probe(isReady: (name: string) => boolean | undefined): void {
+    const changed = [...this.#pods.values()].filter((pod) => isReady(pod.name) === !pod.isReady)
+    for (const pod of changed) pod.isReady = !pod.isReady
+    if (changed.length > 0) this.#tell()
+  }
+
+  /** From now on, the API ignores the probes of this pod. */
   setReady(name: string, isReady: boolean): void {
-    if (isReady) this.#unready.delete(name)
-    else this.#unready.add(name)
+    this.#fixedReadiness.set(name, isReady)
     this.#tell()
   }
 
@@ -166,7 +175,7 @@ export class Platform {
         isStopped: isStopped || this.#lags,
         ...(pod.lacksLabel ? { lacksLabel: true } : {}),
         ...(pod.lacksPrimaryLabel ? { lacksPrimaryLabel: true } : {}),
-        ...(this.#unready.has(name) ? { isUnready: true } : {}),
+        ...((this.#fixedReadiness.get(name) ?? pod.isReady) ? { isReady: true } : {}),
         ...(pod.memoryLimitBytes === undefined ? {} : { memoryLimitBytes: pod.memoryLimitBytes }),
       })),
     }

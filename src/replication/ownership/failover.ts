@@ -107,6 +107,8 @@ interface Circumstances extends Attendance {
   readonly unreachable: readonly string[]
   /** Whether this member runs alone, expects no other members, and has never stored an entry. */
   readonly isUnused: boolean
+  /** The earliest time from which a wait for absent members counts, in monotonic ms. */
+  readonly waitsFromMs: number
 }
 
 /** The decision to take over one slot: with which copy, and under which kind of term. */
@@ -444,7 +446,7 @@ export class Failover {
   }
 
   #circumstances({ responses, silent }: Round): Circumstances {
-    const { members, partition, self, store, view } = this.#context
+    const { members, partition, self, start, store, view } = this.#context
     const { isLoaded, mayRun } = members.voters()
     const hasAnswered = (name: string): boolean => name === self().name || responses.has(name)
     const hasVolumes = store.log !== null
@@ -459,6 +461,7 @@ export class Failover {
       isAnyUnknown: silent || members.unknown().length > 0,
       unreachable: members.unreachable(),
       isUnused: members.isAlone() && store.highestStamp.ms === 0,
+      waitsFromMs: start.waitsFromMs,
     }
   }
 
@@ -514,7 +517,7 @@ export class Failover {
     circumstances: Circumstances,
   ): Takeover | Wait {
     const { leaving, members, partition, self, startWaitMs, table } = this.#context
-    const { quorum, isAnyUnknown, isUnused } = circumstances
+    const { quorum, isAnyUnknown, isUnused, waitsFromMs } = circumstances
     const known = table.term(slot)
     if (known !== null && circumstances.unreachable.includes(known.name) && isServed(slot, known, round))
       return 'served'
@@ -523,7 +526,7 @@ export class Failover {
         ? this.#chooseForStore(slot, all, verdict, circumstances)
         : this.#chooseForCache(slot, all, verdict, circumstances)
     if (typeof choice === 'string') return choice
-    if (known === null && isAnyUnknown && !round.silent && this.#waitedMs(slot) < startWaitMs) return 'unknown'
+    if (known === null && isAnyUnknown && !round.silent && this.#waitedMs(slot, waitsFromMs) < startWaitMs) return 'unknown'
 
     const [best] = choice.offers.toSorted(
       (a, b) => compareCopies(b.copy, a.copy) || (this.#precedes(slot, a.name, b.name) ? -1 : 1),
@@ -578,7 +581,7 @@ export class Failover {
       if (hasStopped && leaving()) return 'absent'
       if (!live.some(({ copy }) => copy.isComplete)) {
         const isExpected = awaited.some((name) => !members.isScaledDown(name))
-        if (hasStopped && isExpected && this.#waitedMs(slot) < maxAbsenceMs) return 'absent'
+        if (hasStopped && isExpected && this.#waitedMs(slot, circumstances.waitsFromMs) < maxAbsenceMs) return 'absent'
         // An absent member of the in-sync set may have deleted keys that the volumes here still
         // have.
         if (awaited.some((name) => set?.members.includes(name))) offers = live

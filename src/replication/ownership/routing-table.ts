@@ -68,6 +68,11 @@ export class RoutingTableBroadcast {
     return table?.generation === generation ? table : undefined
   }
 
+  /** Whether a live member has reported that it is primary or in-sync replica of any slot. */
+  get hasPeerWithSlots(): boolean {
+    return this.#peers.values().some(({ primary, complete }) => primary.size + complete.size > 0)
+  }
+
   /**
    * Called when gossip announces the version of a member's routing table. Fetches the table unless
    * its broadcast arrives soon.

@@ -29,6 +29,12 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: '../placement/term.test.ts',
     test: 'a minority term wins over the terms that were transferred before its own source',
   },
+  'ready-pods-ignored': {
+    consequence: 'a rolling update onto unreachable nodes completes, and empties the cache',
+    rewrites: [{ file: 'node/start-gate.ts', find: '({ isReady }) => isReady', replace: '() => false' }],
+    file: 'second-cache.test.ts',
+    test: 'a replaced pod that reaches no ready pod stays unready',
+  },
   'changes-of-a-dead-primary': {
     consequence: 'a client keeps an old value that it has read at the end of a partition',
     rewrites: [
@@ -94,7 +100,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/failover.ts',
-        find: 'known === null && isAnyUnknown && !round.silent && this.#waitedMs(slot) < startWaitMs',
+        find: 'known === null && isAnyUnknown && !round.silent && this.#waitedMs(slot, waitsFromMs) < startWaitMs',
         replace: 'false',
       },
       { file: 'node/node.ts', find: '&& (this.#membership.joined || this.#members.mayStartAlone())', replace: '' },
@@ -267,7 +273,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'cache-does-not-wait': {
     consequence: 'the first pod to start empties the volumes of the others',
     rewrites: [
-      { file: 'replication/ownership/failover.ts', find: 'this.#waitedMs(slot) < maxAbsenceMs', replace: 'false' },
+      { file: 'replication/ownership/failover.ts', find: 'this.#waitedMs(slot, circumstances.waitsFromMs) < maxAbsenceMs', replace: 'false' },
     ],
     file: 'volumes.test.ts',
     test: 'members that stop one by one and start in the order jackdaw-0,jackdaw-1,jackdaw-2 lose nothing (serve)',
