@@ -34,6 +34,8 @@ export interface StartGateParts {
 }
 
 export class StartGate {
+  /** True until this member is ready for the first time. */
+  isStarting = true
   readonly #options: StartGateOptions
   readonly #parts: StartGateParts
   #hasMetCache = false

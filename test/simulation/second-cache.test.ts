@@ -192,6 +192,27 @@ for (const [nodes, waitMs] of [
   })
 }
 
+for (const pods of [2, 3]) {
+  test(`a single member that stalls again and again while it grows to ${pods} pods keeps its keys`, () => {
+    const run = new Scene({ nodes: 1, seed: 14 })
+    const first = run.instance('jackdaw-0')
+    run.setAll(first, KEYS, 'value')
+    run.platform.scale(pods)
+    for (let ordinal = 1; ordinal < pods; ordinal++) run.start(`jackdaw-${ordinal}`)
+    run.runUntil(() => run.instance('jackdaw-1').node.internals.replication.hasPeerWithSlots, 1000, 'the join', 1)
+    for (let stall = 0; stall < 3; stall++) {
+      first.clock.pause()
+      run.clock.advance(14_000)
+      assert.is(run.total('slotsLostTotal'), 0)
+      first.clock.resume()
+      run.clock.advance(1)
+    }
+    run.untilAgreed()
+    assert.equal(run.read(first, KEYS), ['value'])
+    run.close()
+  })
+}
+
 test('30 pods that start together wait for no turn', () => {
   const run = cluster({ nodes: 30, seed: 13 })
   run.startAll()

@@ -52,7 +52,16 @@ export class Platform {
     const lacksLabel = known?.uid === uid && known.lacksLabel
     const lacksPrimaryLabel = known?.uid === uid && known.lacksPrimaryLabel
     const isReady = known?.uid === uid && known.isReady
-    this.#pods.set(name, { name, uid, address, stopping: false, isStopped: false, lacksLabel, lacksPrimaryLabel, isReady })
+    this.#pods.set(name, {
+      name,
+      uid,
+      address,
+      stopping: false,
+      isStopped: false,
+      lacksLabel,
+      lacksPrimaryLabel,
+      isReady,
+    })
     this.#tell()
   }
 

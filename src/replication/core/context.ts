@@ -101,8 +101,12 @@ export interface ReplicationOptions {
    * a slot that has never had a primary.
    */
   readonly startWaitMs: number
-  /** The earliest time from which `startWaitMs` and `maxAbsenceMs` count, in monotonic ms. */
-  readonly start: { readonly waitsFromMs: number }
+  readonly start: {
+    /** Whether this member has never been ready. */
+    readonly isStarting: boolean
+    /** The earliest time from which `startWaitMs` and `maxAbsenceMs` count, in monotonic ms. */
+    readonly waitsFromMs: number
+  }
   /** How long an absent member is expected back, in ms. */
   readonly maxAbsenceMs: number
   /** Whether this member can stream to most live members. */

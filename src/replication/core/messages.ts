@@ -148,7 +148,11 @@ interface StatusGroup {
   readonly slots: SlotSet
 }
 
-export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => SlotStatus, served?: SlotSet): Buffer {
+export function encodeSlotStatus(
+  slots: SlotSet,
+  statusOf: (slot: number) => SlotStatus,
+  responder?: Pick<SlotStatuses, 'served' | 'isStarting'>,
+): Buffer {
   // Slots with equal statuses are encoded together as one group. The groups are indexed by term to
   // find a slot's group quickly, because most slots of one term have the same status.
   const byTerm = new Map<Term | null, StatusGroup[]>()
@@ -161,7 +165,11 @@ export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => Slo
     else group.slots.add(slot)
   }
   const statuses = [...byTerm.values()].flat().map(statusToProto)
-  return encode(proto.SlotStatuses, { statuses, served: served && slotsToProto(served) })
+  return encode(proto.SlotStatuses, {
+    statuses,
+    served: responder && slotsToProto(responder.served),
+    isStarting: responder?.isStarting,
+  })
 }
 
 function statusToProto({ status: { term, copy, inSync, since }, slots }: StatusGroup): proto.SlotStatus {
@@ -203,6 +211,8 @@ export class SlotStatuses {
   readonly all: SlotStatus[] = []
   /** The slots whose primary the responding member considers to be running. */
   readonly served: SlotSet = new SlotSet()
+  /** Whether the responding member has never been ready. */
+  isStarting = false
   /** By slot: the index of its status in `all` plus one, or 0 if it has no status. */
   readonly #numbers = new Uint16Array(SLOT_COUNT)
 
@@ -220,9 +230,10 @@ export class SlotStatuses {
 }
 
 export function decodeSlotStatus(body: Buffer): SlotStatuses {
-  const { statuses: groups, served } = decode(proto.SlotStatuses, body)
+  const { statuses: groups, served, isStarting = false } = decode(proto.SlotStatuses, body)
   atMost(groups.length, SLOT_COUNT, 'the number of statuses')
   const statuses = new SlotStatuses()
+  statuses.isStarting = isStarting
   if (served !== undefined) statuses.served.addAll(slotsFromProto(served))
   for (const group of groups) statuses.add(statusFromProto(group), slotsFromProto(group.slots))
   return statuses

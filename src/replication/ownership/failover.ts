@@ -20,6 +20,7 @@
  * Without volumes, a slot that never had a primary is taken only when every member that discovery
  * expects has responded, or is known not to run. After `startWaitMs`, the candidate stops waiting
  * and takes the slot under a low-ranking (minority) term. A store keeps waiting for running pods.
+ * Members that are all starting wait as long for a silent primary whose entries they lack.
  *
  * A member that was paused, isolated or declared dead cancels its failovers and starts again,
  * because other members may have taken the slots meanwhile.
@@ -107,6 +108,8 @@ interface Circumstances extends Attendance {
   readonly unreachable: readonly string[]
   /** Whether this member runs alone, expects no other members, and has never stored an entry. */
   readonly isUnused: boolean
+  /** Whether neither this member nor any that has responded has ever been ready. */
+  readonly areAllStarting: boolean
   /** The earliest time from which a wait for absent members counts, in monotonic ms. */
   readonly waitsFromMs: number
 }
@@ -206,7 +209,9 @@ export class Failover {
         for (const [ballot, some] of termsFromProto(request.ballots)) for (const slot of some) table.adopt(slot, ballot)
       })
       const served = slots.copy().removeAll(table.unowned).removeAll(this.#orphaned())
-      respond?.(encodeSlotStatus(slots, (slot) => volume.statusOf(slot), served))
+      respond?.(
+        encodeSlotStatus(slots, (slot) => volume.statusOf(slot), { served, isStarting: context.start.isStarting }),
+      )
     })
   }
 
@@ -461,6 +466,7 @@ export class Failover {
       isAnyUnknown: silent || members.unknown().length > 0,
       unreachable: members.unreachable(),
       isUnused: members.isAlone() && store.highestStamp.ms === 0,
+      areAllStarting: start.isStarting && responses.values().every(({ isStarting }) => isStarting),
       waitsFromMs: start.waitsFromMs,
     }
   }
@@ -517,16 +523,19 @@ export class Failover {
     circumstances: Circumstances,
   ): Takeover | Wait {
     const { leaving, members, partition, self, startWaitMs, table } = this.#context
-    const { quorum, isAnyUnknown, isUnused, waitsFromMs } = circumstances
+    const { quorum, isAnyUnknown, isUnused, areAllStarting, waitsFromMs } = circumstances
     const known = table.term(slot)
-    if (known !== null && circumstances.unreachable.includes(known.name) && isServed(slot, known, round))
-      return 'served'
+    const isPrimarySilent = known !== null && circumstances.unreachable.includes(known.name)
+    if (isPrimarySilent && isServed(slot, known, round)) return 'served'
     const choice =
       partition === 'refuse'
         ? this.#chooseForStore(slot, all, verdict, circumstances)
         : this.#chooseForCache(slot, all, verdict, circumstances)
     if (typeof choice === 'string') return choice
-    if (known === null && isAnyUnknown && !round.silent && this.#waitedMs(slot, waitsFromMs) < startWaitMs) return 'unknown'
+    // Members that have no clients yet are in no hurry to give up the entries of a silent member.
+    const maySilentHaveData =
+      known === null ? isAnyUnknown && !round.silent : areAllStarting && isPrimarySilent && choice.isLost
+    if (maySilentHaveData && this.#waitedMs(slot, waitsFromMs) < startWaitMs) return 'unknown'
 
     const [best] = choice.offers.toSorted(
       (a, b) => compareCopies(b.copy, a.copy) || (this.#precedes(slot, a.name, b.name) ? -1 : 1),

@@ -100,7 +100,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/failover.ts',
-        find: 'known === null && isAnyUnknown && !round.silent && this.#waitedMs(slot, waitsFromMs) < startWaitMs',
+        find: 'maySilentHaveData && this.#waitedMs(slot, waitsFromMs) < startWaitMs',
         replace: 'false',
       },
       { file: 'node/node.ts', find: '&& (this.#membership.joined || this.#members.mayStartAlone())', replace: '' },
@@ -142,7 +142,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
       {
         file: 'node/node.ts',
         find: '    const delayMs = this.#replication.tick()\n',
-        replace: 'const delayMs = this.#replication.tick(); this.#ready &&= this.#replication.hasAssignedCopies()\n',
+        replace: 'const delayMs = this.#replication.tick(); this.#gate.isStarting ||= !this.#replication.hasAssignedCopies()\n',
       },
     ],
     seed: 1,
@@ -273,7 +273,11 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'cache-does-not-wait': {
     consequence: 'the first pod to start empties the volumes of the others',
     rewrites: [
-      { file: 'replication/ownership/failover.ts', find: 'this.#waitedMs(slot, circumstances.waitsFromMs) < maxAbsenceMs', replace: 'false' },
+      {
+        file: 'replication/ownership/failover.ts',
+        find: 'this.#waitedMs(slot, circumstances.waitsFromMs) < maxAbsenceMs',
+        replace: 'false',
+      },
     ],
     file: 'volumes.test.ts',
     test: 'members that stop one by one and start in the order jackdaw-0,jackdaw-1,jackdaw-2 lose nothing (serve)',
