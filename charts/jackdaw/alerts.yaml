@@ -43,6 +43,14 @@
     summary: Some slots have no primary.
     runbook_url: cluster.md#jackdawslotsunserved
     description: "Only {{ $value }} of 16384 slots have a primary. Requests for keys in the other slots wait and then fail."
+- alert: JackdawTakeoverNeeded
+  expr: max(jackdaw_slots_needing_takeover{<selector>}) > 0
+  for: 1m
+  labels: { severity: critical }
+  annotations:
+    summary: A store waits for an operator, because its remaining copies may be outdated.
+    runbook_url: cluster.md#jackdawtakeoverneeded
+    description: "A volume with the latest writes is new, old or has a gap. Requests fail until that volume returns, or you accept the loss with CLUSTER FAILOVER TAKEOVER."
 - alert: JackdawSlotsLost
   expr: sum(increase(jackdaw_slots_lost_total{<selector>}[15m])) - sum(increase(jackdaw_slots_recovered_total{<selector>}[15m])) > 0
   for: 1m

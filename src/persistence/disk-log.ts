@@ -14,8 +14,8 @@
  * If the disk fails, or is slower than the changes for too long, the log drops the unwritten
  * changes and begins again with a new snapshot. The cache serves from memory meanwhile. Until the
  * snapshot is complete, the files have a gap. An empty marker file records the gap, so that a
- * restart knows that values may be outdated. With `always`, no marker is needed, because no write
- * is acknowledged after a gap.
+ * restart knows that values may be outdated. With `always`, a primary needs no marker, because it
+ * acknowledges no write after a gap.
  *
  * A store avoids gaps. Its primary asks `admission` before each write, and so waits for a slow disk
  * (`backlog.ts`) and stops shortly before the volume is full. If a write to the file fails all the
@@ -35,7 +35,7 @@ import type { Delta } from '../model/delta.ts'
 import { MIN_DELTA_BYTES } from '../model/delta.ts'
 import type { Entry } from '../model/entry.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
-import { slotOf } from '../model/slot.ts'
+import { SLOT_COUNT, slotOf } from '../model/slot.ts'
 import { SlotSet } from '../model/slot-set.ts'
 import type { StoreLog, VolumeStats } from '../model/store-log.ts'
 import type { TagRule } from '../model/tags.ts'
@@ -740,6 +740,10 @@ export class DiskLog implements StoreLog {
     // Sync the old log before closing it, because recovery needs it until the snapshot is complete.
     if (old !== null && this.#hasUnsyncedBytes) this.#sync(old, () => old.close())
     else old?.close()
+    // This gap needs a marker even with `always`: a replica has confirmed writes during it, and the
+    // new log would make its copy look current.
+    if (this.#gapAfter !== null && this.#parts.store.ownSlots.size < SLOT_COUNT)
+      this.#folder.markGap(this.#gapAfter, false)
     this.#file = file
     this.#number = number
     this.#logBytes = 0

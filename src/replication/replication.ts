@@ -655,6 +655,7 @@ export class Replication {
       primarySlots: this.#table.primaries,
       migratingSlots: this.#table.migrating,
       inSyncSlots: this.#table.inSyncSlots,
+      slotsNeedingTakeover: this.#failover.needingTakeover.size,
       unownedSlots: this.#failover.unownedSlots,
       ...this.replicationInfo.streamStats(),
       /**

@@ -1,12 +1,14 @@
 /**
  * A model of one slot of a store with three members. `explore` visits every history up
- * to a number of steps, and returns the shortest one that loses a write.
+ * to a number of steps, and returns the shortest one that loses a write without an operator, or
+ * needs an operator although no volume was lost.
  *
  * The decisions are the real functions of `in-sync-rule.ts`. The messages around them are modelled:
  * each step chooses the members that it reaches, so all cuts are included. A stopped member starts
  * again when a step reaches it. Volumes keep terms and sets through a crash, and a primary's volume
- * keeps its writes, because the window of `everysec` is a documented loss. With `always`, a
- * replica's volume can lack the last writes.
+ * keeps its writes, because the window of `everysec` is a documented loss. A replica's volume can
+ * lack any number of writes after a crash. After the early steps, all members may also lose power,
+ * and each volume may lack that step. This must not need an operator.
  *
  * Gossip is not modelled. `simulation/volumes.test.ts` covers a member that is cut off while the
  * others stop, which also takes more steps than the model explores.
@@ -20,15 +22,24 @@ import { hash } from 'node:crypto'
 import { ZERO_STAMP } from '../../src/model/version.ts'
 import type { Term } from '../../src/placement/index.ts'
 import type { Copy, InSyncSet, Since } from '../../src/replication/core/messages.ts'
-import { type Answer, compareCopies, judge, mayConfirm } from '../../src/replication/ownership/in-sync-rule.ts'
+import {
+  type Answer,
+  compareCopies,
+  judge,
+  mayConfirm,
+  type Verdict,
+} from '../../src/replication/ownership/in-sync-rule.ts'
 import type { Rule } from './mutants.ts'
 
 const VOLUMES = ['everysec', 'always', 'none'] as const
 
+/** The name of a primary, and the number of transfers that its history has had. */
+type Primary = readonly [name: string, transfers: number]
+
 /** Histories and positions are small numbers, and a set of writes is a bit mask. */
 interface Data {
   readonly history: number
-  readonly primary: string
+  readonly primary: Primary
   readonly position: number
   readonly writes: number
 }
@@ -36,6 +47,7 @@ interface Data {
 interface Listing {
   readonly history: number
   readonly position: number
+  readonly primary: Primary
   readonly members: readonly string[]
 }
 
@@ -106,6 +118,7 @@ export function explore(depth: number, omitted?: Rule): Result {
           members: state.members.map((one) => ({ ...one, runs: one.runs || involved.includes(one) })),
         }
         change(next, ...(involved.map((one) => next.members[state.members.indexOf(one)]) as [Member]))
+        if (left > 2 && isStuckAfterPowerCut(state, next)) next.violation ??= 'a power cut of all needs a takeover'
         if (next.violation !== null) counterexample ??= [...path, label, next.violation]
         if (left === 1) return
         const known = seen.size
@@ -126,9 +139,10 @@ export function explore(depth: number, omitted?: Rule): Result {
 }
 
 function initial(names: readonly string[], volumes: State['volumes']): State {
+  const primary: Primary = ['a', 0]
   const members = ['a', 'b', 'c'].map((name): Member => {
-    const data = names.includes(name) ? { history: 1, primary: 'a', position: 1, writes: 0 } : null
-    const set = { history: 1, position: 1, members: names }
+    const data = names.includes(name) ? { history: 1, primary, position: 1, writes: 0 } : null
+    const set = { history: 1, position: 1, primary, members: names }
     return {
       name,
       runs: true,
@@ -168,8 +182,8 @@ function stops(state: State, member: Member, step: Step): void {
   const since = member.since === 'left' ? 'left' : 'crashed'
   end('stops', 0, { since: 'left' })
   end('crashes', 1, { since })
-  if (state.volumes === 'always' && member.synced !== member.data)
-    end('crashes before a sync', 1, { since, data: member.synced })
+  // A member that follows a primary again has recorded on its volume that it runs.
+  if (member.synced !== member.data) end('crashes before a sync', 1, { since: 'crashed', data: member.synced })
 }
 
 function serves(state: State, member: Member, step: Step, omitted?: Rule): void {
@@ -195,7 +209,8 @@ function serves(state: State, member: Member, step: Step, omitted?: Rule): void 
     const isListed = set?.members.includes(other.name) || omitted === 'a transfer goes to a listed member'
     if (!hasSet || proposed.length > 0 || !isListed) continue
     step(`${name} transfers the slot to ${other.name}`, [member, other], (_next, primary, target) => {
-      primary.data = { ...(primary.data as Data), primary: other.name }
+      const data = primary.data as Data
+      primary.data = { ...data, primary: [other.name, data.primary[1] + 1] }
       primary.synced = primary.data
       primary.proposed = null
       Object.assign(target as Member, { ...primary, name: other.name, proposed: [] })
@@ -231,7 +246,8 @@ function proposes(state: State, member: Member, step: Step, omitted?: Rule): voi
           (_next, primary, ...reached) => {
             const catchesUp = omitted !== 'proposed replicas catch up first'
             advance(primary, 0)
-            const listing = { history, position: catchesUp ? (primary.data as Data).position : set.position, members }
+            const data = primary.data as Data
+            const listing = { history, position: (catchesUp ? data : set).position, primary: data.primary, members }
             for (const one of reached) promise(one, history)
             if (catchesUp) for (const replica of reached.slice(0, replicas.length)) follow(replica, primary)
             for (const one of [...reached.slice(replicas.length), ...(verb === 'records' ? [primary] : [])])
@@ -251,14 +267,11 @@ function failovers(state: State, member: Member, step: Step, omitted?: Rule): vo
     if (reached.length === 0 && others.some(({ runs }) => runs) && omitted !== 'a failover needs a quorum') continue
     const answers = [member, ...reached].map(answerOf)
     const absent = namesOf(others.filter((other) => !reached.includes(other)))
-    const verdict = judge(answers, {
-      absent,
-      running: absent,
-      mayReturn: (name) => absent.includes(name),
-      isStore: true,
-      hasVolumes: state.volumes !== 'none',
-      syncsWrites: state.volumes === 'always',
-    })
+    const verdict = verdictOf(state, answers, absent)
+    if (verdict.needsTakeover && !state.hasLostVolume)
+      step(`${member.name} asks all members`, [member], (next) => {
+        next.violation = 'healthy volumes need a takeover'
+      })
     const own = (answers[0] as Answer).copy
     if (
       verdict.awaited.length > 0 ||
@@ -275,18 +288,40 @@ function failovers(state: State, member: Member, step: Step, omitted?: Rule): vo
         const lost = (next.confirmed | (next.faults <= 1 ? next.local : 0)) & ~writes
         if (next.members.some(({ data }) => ((data?.writes ?? 0) & lost) !== 0))
           next.violation = 'the primary lacks a write that a complete copy has'
-        else if ((lost & next.confirmed) !== 0 && verdict.isWhole) next.violation = 'a loss is not counted'
+        else if ((lost & next.confirmed) !== 0) next.violation = 'a confirmed write is lost without a takeover'
         next.confirmed &= writes
         next.local &= writes
         next.leading = history
         promise(primary, history)
         if (omitted !== 'a ballot ends the old term') for (const one of asked) promise(one, history)
-        primary.data = primary.synced = { history, primary: primary.name, position: 0, writes }
+        primary.data = primary.synced = { history, primary: [primary.name, 0], position: 0, writes }
         primary.isRestored = false
         primary.proposed = []
       },
     )
   }
+}
+
+function verdictOf({ volumes }: State, answers: readonly Answer[], absent: readonly string[]): Verdict {
+  return judge(answers, {
+    absent,
+    running: absent,
+    mayReturn: (name) => absent.includes(name),
+    isStore: true,
+    hasVolumes: volumes !== 'none',
+    syncsWrites: volumes === 'always',
+  })
+}
+
+/** Whether a power cut that undoes the last step on some healthy volumes needs an operator. */
+function isStuckAfterPowerCut(before: State, after: State): boolean {
+  if (after.volumes === 'none' || after.hasLostVolume) return false
+  return subsets(before.members).some((unsynced) => {
+    const answers = after.members
+      .map((member) => unsynced.find(({ name }) => name === member.name) ?? member)
+      .map((one) => answerOf({ ...one, isRestored: true, since: one.since === 'running' ? 'crashed' : one.since }))
+    return verdictOf(after, answers, []).needsTakeover
+  })
 }
 
 /** Moves the primary's copy to its next position, and returns `write`. */
@@ -315,11 +350,11 @@ function answerOf({ name, data, isRestored, set, since }: Member): Answer {
   return { name, term: null, copy, inSync: set && setOf(set), since }
 }
 
-function setOf({ history, position, members }: Listing): InSyncSet {
-  return { ms: history, counter: position, term: termOf(history, ''), members, voters: 3 }
+function setOf({ history, position, primary, members }: Listing): InSyncSet {
+  return { ms: history, counter: position, term: termOf(history, primary), members, voters: 3 }
 }
 
-function termOf(ms: number, name: string): Term {
+function termOf(ms: number, [name, counter]: Primary): Term {
   const history = {
     ms,
     counter: 0,
@@ -329,7 +364,7 @@ function termOf(ms: number, name: string): Term {
     inheritedStampMs: 0,
     inheritedTermMs: 0,
   }
-  return { ms, counter: 0, name, generation: 1, hasQuorum: true, history }
+  return { ms, counter, name, generation: 1, hasQuorum: true, history }
 }
 
 function subsets(members: readonly Member[]): Member[][] {

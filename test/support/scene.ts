@@ -5,6 +5,7 @@
 import * as assert from 'uvu/assert'
 import type { Operation } from '../../src/cache/operation.ts'
 import { slotOf } from '../../src/model/slot.ts'
+import type { SyncMode } from '../../src/persistence/disk-log.ts'
 import { CALM_MS, SHARED_AFTER_MS } from '../../src/replication/options.ts'
 import type { ReplicationStats } from '../../src/replication/replication.ts'
 import { Cluster, type ClusterOptions, type Instance } from './cluster.ts'
@@ -18,9 +19,9 @@ const DIVIDED_MS = 15_000
 export type Part = 'primary' | 'replica' | 'none'
 
 export class Scene extends Cluster {
-  constructor(options: ClusterOptions, volumes: 'with volumes' | 'in memory' = 'in memory') {
+  constructor(options: ClusterOptions, volumes: 'with volumes' | 'in memory' = 'in memory', sync?: SyncMode) {
     super(options)
-    if (volumes === 'with volumes') this.watcher = new Disks(options.seed)
+    if (volumes === 'with volumes') this.watcher = new Disks(options.seed, sync)
     this.startAll()
     this.untilAgreed()
   }

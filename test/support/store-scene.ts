@@ -3,6 +3,7 @@ import * as assert from 'uvu/assert'
 import { AckMode } from '../../src/cache/operation.ts'
 import { UNSHARDED_SLOT } from '../../src/model/slot.ts'
 import type { NodeOptions } from '../../src/node/node.ts'
+import type { SyncMode } from '../../src/persistence/disk-log.ts'
 import type { Instance } from './cluster.ts'
 import { setOf } from './operations.ts'
 import { Scene } from './scene.ts'
@@ -16,9 +17,9 @@ export class StoreScene extends Scene {
   readonly acknowledged: string[] = []
   #written = 0
 
-  constructor(nodes: number, seed: number = 1, node: Partial<NodeOptions> = {}) {
+  constructor(nodes: number, seed: number = 1, node: Partial<NodeOptions> = {}, sync?: SyncMode) {
     const gossipedDatabasesOf = (): number => STORE.unshardedDatabases
-    super({ nodes, seed, replicas: 2, node: { ...STORE, ...node }, gossipedDatabasesOf }, 'with volumes')
+    super({ nodes, seed, replicas: 2, node: { ...STORE, ...node }, gossipedDatabasesOf }, 'with volumes', sync)
   }
 
   get primary(): Instance {

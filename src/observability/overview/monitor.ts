@@ -79,6 +79,7 @@ export interface MonitorParts {
    */
   readonly stalled: () => readonly string[]
   readonly awaited: () => readonly string[]
+  readonly needsTakeover: () => boolean
   readonly refusals: Pick<RefusalLog, 'unexpected' | 'recentCauses'>
   readonly protectedShare: () => number
   readonly layout: () => NodeLayout
@@ -207,6 +208,7 @@ export class Monitor {
       projection: this.#parts.projection(),
       stalled: this.#parts.stalled(),
       awaited: this.#parts.awaited(),
+      needsTakeover: this.#parts.needsTakeover(),
       protectedShare: this.#parts.protectedShare(),
       refusedWrites: this.#parts.refusals.recentCauses,
     }

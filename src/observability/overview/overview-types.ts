@@ -32,8 +32,10 @@ export interface MemberFigures {
    * because of a wrong MTU.
    */
   readonly stalled: readonly string[]
-  /** The absent members for whose data some slots wait. */
+  /** The members for whose data some slots wait. */
   readonly awaited: readonly string[]
+  /** Whether only an operator can end that wait. */
+  readonly needsTakeover: boolean
   /** The share of the memory that eviction cannot free. At 1, writes are refused. */
   readonly protectedShare: number
   /** Why the member has lately refused writes. See `WriteRefusalCause`. */

@@ -75,6 +75,7 @@ export function overviewOf(input: OverviewInput): Overview {
       isSharded,
       stalled: named('stalled'),
       awaited: named('awaited'),
+      needsTakeover: responding.some(({ name }) => figures.get(name)?.needsTakeover),
       refusedWrites: [
         ...named('refusedWrites'),
         ...(input.needsVolume && members.some(isFailingPrimary) ? ['volume'] : []),

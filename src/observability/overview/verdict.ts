@@ -23,6 +23,8 @@ export interface VerdictInput extends ConcernInput {
   readonly stalled: readonly string[]
   /** The absent members for whose data some slots wait. */
   readonly awaited: readonly string[]
+  /** Whether the awaited members are running, but their volumes have lost their copies. */
+  readonly needsTakeover?: boolean
 }
 
 const NEARLY_FULL_SHARE = 0.75
@@ -35,6 +37,7 @@ export function verdictOf(input: VerdictInput): Verdict {
     ...(isSharded
       ? shardedVerdict(input)
       : { ...unshardedSummary(members, replicas, awaited), checks: [readyCheck(members)] }),
+    ...(input.needsTakeover ? takeoverSummary(awaited) : {}),
     ...(stalled.length > 0 ? stalledSummary(stalled) : {}),
   }
   const concerns = concernsOf(input)
@@ -116,6 +119,16 @@ function unevenFill(members: readonly ShownMember[]): Partial<Summary> {
     text:
       `${most.name} is ${Math.round(100 * most.share)} % full, but ${least.name} only ${Math.round(100 * least.share)} %. A full member evicts keys or refuses writes. ` +
       'Keys with the same hash tag, or of a database that is not sharded, stay together. Top shows the memory by prefix.',
+  }
+}
+
+function takeoverSummary(awaited: readonly string[]): Partial<Summary> {
+  return {
+    level: 'bad',
+    title: 'The store waits for a takeover.',
+    text:
+      `The volume of ${listOf(awaited)} is new, old or has a gap, and the other copies may be outdated. ` +
+      'Bring that volume back, or accept the loss with CLUSTER FAILOVER TAKEOVER.',
   }
 }
 

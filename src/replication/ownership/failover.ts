@@ -70,7 +70,7 @@ import {
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
 import { currentCopies, type Offer, outranks } from './copy-choice.ts'
-import { type Answer, type Attendance, compareCopies, judge, type Verdict } from './in-sync-rule.ts'
+import { type Answer, type Attendance, compareCopies, judge, takeoverCandidates, type Verdict } from './in-sync-rule.ts'
 import type { LostSlots } from './lost-slots.ts'
 import type { MajorityLease } from './majority-lease.ts'
 
@@ -189,6 +189,8 @@ export class Failover {
   /** The slots that wait for absent members, and the sorted names of those members. */
   #waitingSlots = new SlotSet()
   awaited: readonly string[] = []
+  /** The waiting slots for which no absent member can end the wait, but only an operator. */
+  needingTakeover: SlotSet = new SlotSet()
   /** The ballots of this process, each with the term that it is for. */
   readonly #ballots = new WeakMap<Term, Term>()
 
@@ -351,6 +353,7 @@ export class Failover {
     this.#withoutOwner = without
     this.#unownedSlots = unownedSlots
     this.#forced.retainAll(unownedSlots)
+    this.needingTakeover.retainAll(unownedSlots)
     if (this.#waitingSlots.retainAll(unownedSlots).size === 0) this.awaited = []
   }
 
@@ -416,7 +419,7 @@ export class Failover {
     this.isUnused = circumstances.isUnused
     const waits: Record<Wait, number> = { unknown: 0, few: 0, better: 0, absent: 0, served: 0 }
     const takeovers = new Map<number, Takeover>()
-    const [waitingSlots, awaited] = [new SlotSet(), new Set<string>()]
+    const [waitingSlots, needingTakeover, awaited] = [new SlotSet(), new SlotSet(), new Set<string>()]
     const { name } = self()
     for (const slot of round.slots.copy().retainAll(this.#unownedSlots)) {
       if (this.#parts.streams.old.returning.has(slot)) continue
@@ -428,14 +431,20 @@ export class Failover {
       else takeovers.set(slot, decision)
       if (decision !== 'absent') continue
       waitingSlots.add(slot)
+      if (verdict.needsTakeover) needingTakeover.add(slot)
       for (const other of verdict.awaited) awaited.add(other)
     }
     if (waits.better === 0) this.#yieldingSinceMs = null
     else this.#yieldingSinceMs ??= nowMs
     if (waits.unknown + waits.few > 0) logger.debug({ ...waits, unknown: members.unknown() }, 'failover postponed')
     const names = [...awaited].sort()
-    if (names.length > 0 && names.join() !== this.awaited.join() && !this.#context.leaving())
-      logger.warn({ slots: waitingSlots.size, members: names }, WAITS_FOR_COPY)
+    const isNews = names.join() !== this.awaited.join() || needingTakeover.size !== this.needingTakeover.size
+    if (names.length > 0 && isNews && !this.#context.leaving())
+      logger.warn(
+        { slots: waitingSlots.size, members: names },
+        needingTakeover.size > 0 ? NEEDS_TAKEOVER : WAITS_FOR_COPY,
+      )
+    this.needingTakeover = needingTakeover
     this.awaited = names
     this.#waitingSlots = waitingSlots
     const hasBallots = circumstances.quorum === 'most' && this.#castBallots(takeovers)
@@ -561,7 +570,8 @@ export class Failover {
     // own.
     const isNew = this.#context.table.term(slot) === null && !hasVolumes && isAnyUnknown
     if (quorum !== 'most' && !isNew) return 'few'
-    return { offers, isLost: verdict.awaited.length > 0 || (verdict.set !== null && !verdict.isWhole) }
+    if (verdict.awaited.length === 0) return { offers, isLost: verdict.set !== null && !verdict.isWhole }
+    return { offers: hasVolumes ? takeoverCandidates(offers, verdict.set) : offers, isLost: true }
   }
 
   #chooseForCache(
@@ -723,10 +733,12 @@ function isServed(slot: number, term: Term, { responses }: Round): boolean {
   return 2 * count > responses.size
 }
 
-const NOTHING_TO_LOSE: Verdict = { set: null, awaited: [], isWhole: true }
+const NOTHING_TO_LOSE: Verdict = { set: null, awaited: [], isWhole: true, needsTakeover: false }
 const BECAME_PRIMARY = 'became primary of slots that had none'
 const WAITS_FOR_COPY =
   'slots wait for absent members that may have their entries: start them, or end the wait with CLUSTER FAILOVER TAKEOVER'
+const NEEDS_TAKEOVER =
+  'slots wait for a takeover, because the volumes of these members are new, old or have a gap: bring the volumes back, or accept the loss with CLUSTER FAILOVER TAKEOVER'
 const NO_MAJORITY =
   'no majority, so nothing was taken over: start the absent members, or delete their pods by force if their nodes are off'
 const NOT_JOINED = 'this member cannot take slots now, so nothing was taken over: its /readyz has the reason'

@@ -10,10 +10,15 @@
  * 1. The copies that have answered have all these writes. So at most one of the set may be missing.
  * 2. No later set exists. A set is recorded either by a majority or by all members that run, so
  *    the members that have answered must rule out both.
+ *
+ * If all members have answered and a proof is still lacking, a store with volumes waits for an
+ * operator, as Kafka does without unclean leader elections.
  */
 import { compareStamps } from '../../model/version.ts'
-import { compareHistories, compareTerms, sameHistory } from '../../placement/index.ts'
-import type { Copy, InSyncSet, SlotStatus } from '../core/messages.ts'
+import { compareHistories, compareTerms, sameHistory, type Term } from '../../placement/index.ts'
+import type { Copy, InSyncSet, Since, SlotStatus } from '../core/messages.ts'
+import { CURRENT_ON_DISK_MS } from '../options.ts'
+import type { Offer } from './copy-choice.ts'
 
 /** What one member has said about the slot. */
 export interface Answer extends SlotStatus {
@@ -44,6 +49,11 @@ export interface Verdict {
   readonly awaited: readonly string[]
   /** Whether the furthest copy among the answers has every write that was made under `set`. */
   readonly isWhole: boolean
+  /**
+   * Whether the awaited members have answered, but their volumes have lost their copies. Only an
+   * operator can end that wait.
+   */
+  readonly needsTakeover: boolean
 }
 
 /** `answers` may omit the members that know nothing about the slot. */
@@ -56,12 +66,17 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
     null,
   )
   // New volumes and new processes look like a new cluster, however many of them have answered.
-  if (set === null) return { set, awaited: hasVolumes ? absent : isStore ? running : [], isWhole: false }
+  if (set === null)
+    return { set, awaited: hasVolumes ? absent : isStore ? running : [], isWhole: false, needsTakeover: false }
 
   const holders = answers.filter(
     ({ name, copy }) => set.members.includes(name) && copy !== null && holds(copy, set, order),
   )
-  const durable = holders.filter(({ name, copy }) => !syncsWrites || !copy?.isRestored || copy.term.name === name)
+  // A replica confirms writes without waiting for its volume, so a crash can lose any number.
+  const mayLag = (since: Since): boolean => syncsWrites || (isStore && since === 'crashed')
+  const durable = holders.filter(
+    ({ name, copy, since }) => !mayLag(since) || !copy?.isRestored || copy.term.name === name,
+  )
   const areAllHere = holders.length === set.members.length
   const hasAllWrites = areAllHere || durable.length >= Math.max(1, set.members.length - 1)
 
@@ -82,7 +97,52 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
 
   const isProven = hasAllWrites && excludesMajority && excludesRemnant && excludesEarlyStart
   const awaited = isProven ? [] : [...new Set([...set.members, ...absent])].filter(mayReturn)
-  return { set, awaited, isWhole: hasAllWrites && excludesRemnant }
+  const isWhole = hasAllWrites && excludesRemnant
+  const needsTakeover =
+    isStore && hasVolumes && !isWhole && awaited.length === 0 && !fitsPowerCut(answers, holders, set)
+  if (needsTakeover) awaited.push(...set.members.filter((name) => !holders.some((holder) => holder.name === name)))
+  return { set, awaited, isWhole, needsTakeover }
+}
+
+/**
+ * Whether the answers of all members lack at most what a power cut loses. If that came just after a
+ * change of the set or the primary, even healthy volumes can lack the listed copies.
+ */
+function fitsPowerCut(answers: readonly Answer[], holders: readonly Answer[], set: InSyncSet): boolean {
+  const hasNewVolume = set.members.some((member) => !answers.find(({ name }) => name === member)?.inSync)
+  // After a holder has left, another one may have become primary without a majority. Only its own
+  // volume would say so.
+  if (hasNewVolume && holders.some(({ since }) => since === 'left')) return false
+  let last = set.term
+  for (const { copy } of answers) if (copy !== null && compareTerms(copy.term, last) > 0) last = copy.term
+  const isRecent = (copy: Copy | null): boolean =>
+    copy?.isComplete === true && lagMs(copy, last, set) <= CURRENT_ON_DISK_MS
+  const ofPrimary = answers.find(({ name }) => name === last.name)?.copy ?? null
+  if (isRecent(ofPrimary)) return true
+  // A primary waits for its volume. If that does not even record its term, it has only just begun.
+  const hasJustBegun = !hasNewVolume && ofPrimary?.term.name !== last.name
+  return hasJustBegun && answers.some(({ copy, since }) => since === 'crashed' && isRecent(copy))
+}
+
+/** How far the copy is behind the set. The time without a primary before `last` does not count. */
+function lagMs({ position, term }: Copy, last: Term, set: InSyncSet): number {
+  const { fork, ms: failoverMs } = last.history
+  return sameHistory(term, last) ? set.ms - position.ms : Math.max(fork.ms - position.ms, set.ms - failoverMs)
+}
+
+/**
+ * Returns the copies among which an operator's takeover chooses. The copies of the set's members
+ * count even if their files have a gap. A complete copy from before the set counts only if none of
+ * them is further.
+ */
+export function takeoverCandidates(offers: readonly Offer[], set: InSyncSet | null): readonly Offer[] {
+  const listed = offers.filter(({ name }) => set?.members.includes(name))
+  if (set === null || listed.length === 0) return offers
+  const isOvertaken = (copy: Copy): boolean =>
+    listed.some((other) => compareCopies({ ...other.copy, isComplete: true }, copy) > 0)
+  return offers.filter(({ name, copy }) =>
+    copy.isComplete ? holds(copy, set, compareTerms) || !isOvertaken(copy) : set.members.includes(name),
+  )
 }
 
 /**

@@ -213,6 +213,11 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
     'Slots taken over by failover, because they had no primary.',
     ({ replication }) => replication.failedOverTotal,
   )
+  gauge(
+    'slots_needing_takeover',
+    'Slots of a store that wait for an operator, because no volume is known to have their latest writes.',
+    ({ replication }) => replication.slotsNeedingTakeover,
+  )
   counter(
     'slots_lost_total',
     'Slots taken over although no complete copy could be reached, or whose entries on a volume were discarded.',

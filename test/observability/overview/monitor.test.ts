@@ -42,6 +42,7 @@ function monitorOf(members: Cluster, name: string, parts: Partial<MonitorParts> 
     resizeCommand: () => '',
     stalled: () => node.stalledMembers,
     awaited: () => node.awaitedMembers,
+    needsTakeover: () => node.needsTakeover,
     counters: () => countersOf(node),
     slots: () => {
       const { failedOverTotal, movedTotal, slotsLostTotal } = node.stats().replication

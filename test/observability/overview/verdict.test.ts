@@ -206,4 +206,9 @@ test('refused writes are the headline, unless all keys wait for an absent member
   )
 })
 
+test('a wait that only an operator can end has its own headline', () => {
+  const waiting = { ...store({ role: 'none' }), awaited: ['a'], needsTakeover: true }
+  assert.is(headline(waiting), 'bad: The store waits for a takeover.')
+})
+
 test.run()

@@ -22,7 +22,7 @@ function verdict(listed: string, answered: Answered): string {
   })
   const mayReturn = (name: string): boolean => !(name in answered)
   const absent = [...'abc'].filter(mayReturn)
-  const { awaited, isWhole } = judge(answers, {
+  const { awaited, isWhole, needsTakeover } = judge(answers, {
     absent,
     running: [],
     mayReturn,
@@ -30,6 +30,7 @@ function verdict(listed: string, answered: Answered): string {
     hasVolumes: true,
     syncsWrites: false,
   })
+  if (needsTakeover) return `takeover for ${awaited.join('')}`
   return awaited.join('') || (isWhole ? 'whole' : 'lost')
 }
 
@@ -37,12 +38,19 @@ const CASES: readonly (readonly [string, string, Answered, string])[] = [
   ['a listed replica takes over', 'ab', { b: 'running', c: 'running' }, 'whole'],
   ['an unlisted replica waits', 'a', { b: 'running', c: 'running' }, 'a'],
   ['a restarted primary needs no replica', 'ab', { a: 'crashed', c: 'running' }, 'whole'],
-  ['a majority is enough after a power cut', 'abc', { b: 'crashed', c: 'crashed' }, 'whole'],
+  ['crashed replicas wait for the primary', 'abc', { b: 'crashed', c: 'crashed' }, 'a'],
+  ['after a power cut, the absent member may have been the last primary', 'abc', { a: 'crashed', b: 'crashed' }, 'c'],
+  ['the primary goes on if the volume of a replica is lost', 'abc', { a: 'crashed', b: 'crashed', c: 'empty' }, 'lost'],
   ['a majority that has left waits for the last member', 'ab', { b: 'crashed', c: 'left' }, 'a'],
   ['a pod without a listed copy is not awaited', 'ab', { a: 'left', b: 'left' }, 'whole'],
   ['a new volume is no witness', 'ab', { b: 'running', c: 'empty' }, 'a'],
   ['new volumes wait for the old one', 'a', { b: 'empty', c: 'empty' }, 'a'],
-  ['the wait ends when all have returned without the data', 'a', { a: 'empty', b: 'left', c: 'left' }, 'lost'],
+  [
+    'an operator must act if all have returned without the data',
+    'a',
+    { a: 'empty', b: 'left', c: 'left' },
+    'takeover for a',
+  ],
 ]
 
 for (const [rule, listed, answered, expected] of CASES) test(rule, () => assert.is(verdict(listed, answered), expected))

@@ -48,6 +48,8 @@ class Restarts {
   readonly #busy = new Map<string, Instance>()
   readonly #answers: Record<string, number> = {}
   #isWriting = true
+  /** Whether the last move has deleted a volume. Only then may a store ask for a takeover. */
+  #hasLostVolume = false
   /** The stops and starts that have not happened yet. */
   #open = 0
 
@@ -114,6 +116,7 @@ class Restarts {
       clock.advance(1000)
       this.#scale(0)
       this.#disks.volumes.delete(this.#pick(names))
+      this.#hasLostVolume = true
       this.#isWriting = true
     } else {
       if (move !== 'scale to 0') this.#scale(1)
@@ -169,7 +172,11 @@ class Restarts {
     const isSettled = (): boolean => run.disagreement() === null && members.every(({ node }) => node.ready().ok)
     run.clock.advance(this.#random.next() * 8000)
     this.#isWriting = false
-    for (let leftMs = CONVERGE_MS; leftMs > 0 && !isSettled(); leftMs -= 250) run.clock.advance(250)
+    for (let leftMs = CONVERGE_MS; leftMs > 0 && !isSettled(); leftMs -= 250) {
+      if (this.#hasLostVolume) members.find(({ node }) => node.needsTakeover)?.node.cache.topology.forceFailover()
+      run.clock.advance(250)
+    }
+    this.#hasLostVolume = false
     if (!isSettled()) this.#verdict.broken('members converge', run.describe())
     for (const key of this.#values.keys()) if (!this.#isBusy(key)) this.#read(this.#pick(members), key)
     this.#isWriting = true

@@ -27,7 +27,7 @@ export class Volumes {
   readonly #images: FakeDisk[] = []
 
   constructor(
-    { clock, platform }: Cluster,
+    { clock, instances, platform }: Cluster,
     { seed }: Plan,
     { timeline, trace, verdict }: { readonly timeline: Timeline; readonly trace: Trace; readonly verdict: Verdict },
   ) {
@@ -41,6 +41,9 @@ export class Volumes {
       const volume = this.#disks.volumes.get(this.#name)
       if (volume !== undefined) this.#images.push(new FakeDisk(clock, volume.files))
       for (const log of this.#disks.logs.values()) if (this.#random.next() < 0.3) log.rewrite()
+      // An operator answers a store that asks for a takeover, but only after the loss of a volume.
+      const asking = instances.values().find((one) => !one.clock.paused && one.node.needsTakeover)
+      if (timeline.hasLostVolume) asking?.node.cache.topology.forceFailover()
       clock.after(IMAGE_MS, takeImage)
     }
     clock.after(IMAGE_MS, takeImage)
