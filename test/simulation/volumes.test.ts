@@ -44,6 +44,15 @@ function loseVolume(scene: Scene, name: string): void {
   assert.ok((scene.watcher as Disks).volumes.delete(name))
 }
 
+/** A store must refuse to go on by itself. An operator then ends its wait. */
+function takeOver(scene: Scene): void {
+  const { node, partition } = scene.members[0] as Instance
+  if (partition === 'serve') return
+  scene.clock.advance(WAITED_MS)
+  assert.not.equal(node.awaitedMembers, [])
+  node.cache.topology.forceFailover()
+}
+
 function present(scene: Scene, keys: readonly string[]): string[] {
   return keys.filter((key) => !scene.read(scene.instance(A), [key]).includes('missing'))
 }
@@ -128,6 +137,7 @@ for (const partition of ['serve', 'refuse'] as const) {
     for (const name of [A, B, C]) scene.kill(name)
     scene.clock.advance(600_000)
     start(scene, B, C)
+    takeOver(scene)
     assertNothingLost(scene)
   })
 
@@ -149,13 +159,14 @@ for (const partition of ['serve', 'refuse'] as const) {
   }
 
   scenario(
-    'if the last member loses its volume, a cache misses, and a store counts its older volumes as a loss',
+    'if the last member loses its volume, a cache misses, and a takeover of a store counts the loss',
     (scene) => {
       scene.stopInOrder(A, B)
       change(scene)
       scene.stopInOrder(C)
       loseVolume(scene, C)
       start(scene, A, B, C)
+      takeOver(scene)
       scene.untilAgreed()
       assert.is(hasOldValues(scene), partition === 'refuse')
       // A cache also counts the copies that it discards.
@@ -224,6 +235,7 @@ test('a single pod with a new volume and no writes does not empty the other volu
     scene.clock.advance(WAITED_MS)
     scene.platform.scale(3)
   }
+  takeOver(scene)
   assertNothingLost(scene)
 })
 
@@ -236,6 +248,7 @@ test('a pod that ran alone with a new volume and no writes waits for the other v
   start(scene, A)
   scene.clock.advance(WAITED_MS)
   start(scene, B, C)
+  takeOver(scene)
   assertNothingLost(scene)
 })
 
@@ -443,6 +456,7 @@ for (const names of [[A], [A, B, C]]) {
       const scene = filled({ partition }, names.length)
       crashAfterGap(scene, ...names)
       start(scene, ...names)
+      takeOver(scene)
       scene.untilAgreed()
       assert.equal(scene.read(scene.instance(A), [...KEPT, ...CHANGED]), [found])
       if (partition === 'refuse') assert.is(scene.total('slotsLostTotal'), SLOT_COUNT)
@@ -458,6 +472,7 @@ test('a store whose logs have gaps waits for the member with a complete one', ()
   scene.clock.advance(WAITED_MS)
   assert.not(hasOldValues(scene))
   start(scene, C)
+  takeOver(scene)
   assertNothingLost(scene)
 })
 

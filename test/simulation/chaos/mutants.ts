@@ -142,7 +142,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
       {
         file: 'node/node.ts',
         find: '    const delayMs = this.#replication.tick()\n',
-        replace: 'const delayMs = this.#replication.tick(); this.#gate.isStarting ||= !this.#replication.hasAssignedCopies()\n',
+        replace:
+          'const delayMs = this.#replication.tick(); this.#gate.isStarting ||= !this.#replication.hasAssignedCopies()\n',
       },
     ],
     seed: 1,
