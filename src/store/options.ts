@@ -65,6 +65,11 @@ export const GRACE_SHARE = 0.28
  */
 export const BURST_SHARE = 0.05
 /**
+ * Entries that were not used for this long count as equally old. An access mark can express at most
+ * 49 days.
+ */
+export const MAX_IDLE_MS = 48 * 86_400_000
+/**
  * The share of the memory limit for the ghost table, which remembers the reuse counts of evicted
  * keys in two bytes each.
  */

@@ -42,8 +42,9 @@ import { DATABASES, databaseOf, LEASES, storedKey } from '../model/stored-key.ts
 import type { TagRule } from '../model/tags.ts'
 import type { Stamp, Version } from '../model/version.ts'
 import { AccessEpochs } from './eviction/access-epochs.ts'
-import { EvictionRanking, idleMsOf } from './eviction/eviction-policy.ts'
+import { EvictionRanking, idleMsOf, withLimitedAge } from './eviction/eviction-policy.ts'
 import { Evictor } from './eviction/evictor.ts'
+import { OldMarks } from './eviction/old-marks.ts'
 import { SizeAdvisor } from './eviction/size-advisor.ts'
 import { Sweeper } from './eviction/sweeper.ts'
 import { BatchLookup } from './indexes/batch-lookup.ts'
@@ -131,6 +132,7 @@ export class SlabStore implements Store {
   readonly #finder: BatchLookup
   readonly #search: KeySearch
   readonly #sweeper: Sweeper
+  readonly #oldMarks: OldMarks
   readonly #sample: RandomKeySampler
   readonly #newest: NewestStamps
   readonly #invisible: InvisibleEntries
@@ -201,6 +203,7 @@ export class SlabStore implements Store {
     this.#finder = new BatchLookup(this.#indexes)
     this.#search = new KeySearch(this.#indexes)
     this.#sweeper = new Sweeper(this.#indexes, this.#evictor)
+    this.#oldMarks = new OldMarks(this.#indexes)
     this.#newest = new NewestStamps(this.#indexes)
     this.#invisible = new InvisibleEntries(this.#indexes)
     this.#sample = new RandomKeySampler(this.#indexes, random)
@@ -339,10 +342,11 @@ export class SlabStore implements Store {
     const old = known
       ? handle.address
       : this.#withoutInvisible(tables.find(slot, hash, entry.key, entry.keyStart, entry.keyEnd))
+    const copiedMark = accessMark === undefined ? undefined : withLimitedAge(accessMark, nowMs)
     if (old !== 0) {
       const order = records.compareVersion(old, entry.ms, entry.counter, entry.writer)
       if (order === 0) {
-        if (accessMark !== undefined) records.setLastAccess(old, accessMark)
+        if (copiedMark !== undefined) records.setLastAccess(old, copiedMark)
         return 'same'
       }
       if (order > 0) return 'stale'
@@ -362,7 +366,7 @@ export class SlabStore implements Store {
     const hasValue = edit === null && old !== 0 && records.hasValue(old, entry)
     let source = hasValue || edit !== null ? entry : this.#outside(entry)
     const mark =
-      accessMark ??
+      copiedMark ??
       (old === 0 ? this.#eviction.onInsert(hash, nowMs) : this.#eviction.onRead(records.lastAccessOf(old), nowMs))
     if (old !== 0 && this.#overwriteInPlace(old, source, slot, edit)) {
       records.setLastAccess(old, mark)
@@ -711,6 +715,7 @@ export class SlabStore implements Store {
     this.#revision++
     this.#advisor.tick(nowMs)
     this.epochs.tick(nowMs)
+    this.#oldMarks.tick(nowMs)
     const hadEntries = this.#indexes.entries > 0
     this.#removeAll(this.#invisible.next(maxSteps))
     const hasTagRules = this.#applyTagRules(maxSteps)

@@ -19,7 +19,7 @@
  * The order is approximate: of a few random entries, the most evictable one is removed.
  */
 import type { EvictionPolicy } from '../../lib/eviction-policies.ts'
-import { GRACE_SHARE } from '../options.ts'
+import { GRACE_SHARE, MAX_EPOCH_MS, MAX_IDLE_MS } from '../options.ts'
 import { GhostTable } from './ghost-table.ts'
 import { HitDensity, MAX_REUSES, REUSE_BITS } from './hit-density.ts'
 
@@ -27,10 +27,16 @@ import { HitDensity, MAX_REUSES, REUSE_BITS } from './hit-density.ts'
 export type EvictionScope = 'all' | 'volatile' | 'none'
 
 /**
- * The resolution of the last-access time that each entry stores. That time has 30 bits, so idle
- * times of up to 49 days are measured correctly.
+ * The resolution of the last-access time that each entry stores. That time has 30 bits, so it
+ * repeats every 99 days (`old-marks.ts`).
  */
 const ACCESS_MS = 8
+const MAX_AGE = MAX_IDLE_MS / ACCESS_MS
+/**
+ * A recent access can have a negative age down to this one: the clocks of members differ a little,
+ * and marks are also compared with the start of the access epoch.
+ */
+const MIN_AGE = -(MAX_EPOCH_MS + 60_000) / ACCESS_MS
 /**
  * Recently accessed entries are protected from eviction for a grace period. The cutoff time for
  * this protection does not advance continuously, but in this many steps per period. An entry can
@@ -148,7 +154,7 @@ function reusesOf(mark: number): number {
   return mark & MAX_REUSES
 }
 
-/** The time since the last access, in ms. */
+/** The time since the last access, in ms. At most `MAX_IDLE_MS`. */
 export function idleMsOf(mark: number, nowMs: number): number {
   return Math.max(0, age(mark, nowMs)) * ACCESS_MS
 }
@@ -158,14 +164,21 @@ export function isAccessedBefore(mark: number, ms: number): boolean {
   return age(mark, ms) > 0
 }
 
+/** Returns a mark with the same reuse count, whose time is at most `MAX_IDLE_MS` ago. */
+export function withLimitedAge(mark: number, nowMs: number): number {
+  return age(mark, nowMs) < MAX_AGE ? mark : accessTime(nowMs - MAX_IDLE_MS) + reusesOf(mark)
+}
+
 function accessTime(nowMs: number): number {
   return ((nowMs / ACCESS_MS) << REUSE_BITS) >>> 0
 }
 
 /**
- * Returns the time since the last access, in multiples of `ACCESS_MS`. Negative if the clock was
- * set back.
+ * Returns the time since the last access, in multiples of `ACCESS_MS`, from `MIN_AGE` to `MAX_AGE`.
+ * A mark that lies further in the future has wrapped around, or is from a clock that was wrong. It
+ * gets the highest age, because its entry would otherwise outlast all entries that are in use.
  */
 function age(mark: number, nowMs: number): number {
-  return (accessTime(nowMs) - (mark & ~MAX_REUSES)) >> REUSE_BITS
+  const elapsed = (accessTime(nowMs) - (mark & ~MAX_REUSES)) >> REUSE_BITS
+  return elapsed < MIN_AGE || elapsed > MAX_AGE ? MAX_AGE : elapsed
 }

@@ -117,7 +117,7 @@ const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
     flags: ['readonly'],
     keys: probes(SUBCOMMAND_KEY),
     group: 'generic',
-    summary: 'Returns the seconds since the last access to a key.',
+    summary: 'Returns the seconds since the last access to a key, up to 48 days.',
     since: '2.2.3',
     complexity: 'O(1)',
     syntax: 'key',
