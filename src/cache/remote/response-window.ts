@@ -14,6 +14,9 @@
 import { RESPONSE_WINDOW_BYTES } from '../options.ts'
 import { SMALL_RESULT_BYTES } from '../response-room.ts'
 
+/** The counts wrap around here, because they travel in 48 bits. 100 MB/s reach that in a month. */
+const WRAP_BYTES = 2 ** 48
+
 /**
  * The flow-control counters for large results between this member and one other member, in both
  * directions.
@@ -45,7 +48,7 @@ export class ResponseWindow {
   /**
    * Whether a forwarded request may be executed. `heardBytes` is the number of result bytes that
    * its sender has acknowledged, and the unacknowledged rest must be below `RESPONSE_WINDOW_BYTES`.
-   * A count above `sentBytes` dates from before a restart of this member, and is refused too.
+   * A count above `sentBytes` dates from before a restart or a wrap-around, and is refused too.
    */
   admits(heardBytes: number): boolean {
     return heardBytes <= this.#sentBytes && this.#producedBytes - heardBytes < RESPONSE_WINDOW_BYTES
@@ -60,6 +63,9 @@ export class ResponseWindow {
   /** Records that a response was sent. `bytes` is the size of its results. */
   sent(bytes: number): void {
     this.#sentBytes += counted(bytes)
+    if (this.#sentBytes < WRAP_BYTES) return
+    this.#sentBytes -= WRAP_BYTES
+    this.#producedBytes -= WRAP_BYTES
   }
 }
 
