@@ -1,0 +1,50 @@
+/** What the order tells the cache about the earlier requests on a slot. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Cache } from '../../../src/cache/cache.ts'
+import { Op, type Operation } from '../../../src/cache/operation.ts'
+import { type OrderedCommand, RequestOrder } from '../../../src/commands/execute/request-order.ts'
+import { FakeClock } from '../../support/fake-clock.ts'
+import { operationOf } from '../../support/operations.ts'
+
+const test = suite('request order')
+
+/** The cache forwards all requests in batches of `size`, and never answers. */
+function scene(size: number) {
+  const sent: Operation[] = []
+  const openBatch = (): number => 1 + Math.floor(sent.length / size)
+  const cache = {
+    database: 0,
+    keepsOrder: ({ batch }: Operation) => batch === openBatch(),
+    execute: (operation: Operation) => {
+      operation.batch = openBatch()
+      sent.push(operation)
+    },
+  } as unknown as Cache
+  const order = new RequestOrder({ cache, clock: new FakeClock(), server: { pause: null } })
+  const command = (...operations: Operation[]): void => {
+    order.begin({ room: {}, lane: null, moreLanes: null, isFinished: false } as OrderedCommand, true)
+    order.expect(operations.length)
+    for (const operation of operations) order.execute(operation, () => {})
+  }
+  return { sent, command }
+}
+
+test('a request joins the batch of an earlier command only if that batch has all of its requests', () => {
+  const sentWith = (size: number): number => {
+    const { sent, command } = scene(size)
+    command(...['{k}1', '{k}2', '{k}3'].map((key) => operationOf(Op.Delete, key)))
+    command(operationOf(Op.Get, '{k}1'))
+    return sent.length
+  }
+  assert.equal([sentWith(10), sentWith(2)], [4, 3])
+})
+
+test('a read accepts no replica if it follows an unanswered write', () => {
+  const { sent, command } = scene(10)
+  const read = () => operationOf(Op.Get, 'k', '', { maxStaleMs: 1000 })
+  for (const operation of [read(), read(), operationOf(Op.Delete, 'k'), read()]) command(operation)
+  assert.equal([sent[1]?.maxStaleMs, sent[3]?.maxStaleMs], [1000, 0])
+})
+
+test.run()
