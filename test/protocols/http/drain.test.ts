@@ -3,18 +3,21 @@ import { Agent } from 'node:http'
 import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { HttpServer } from '../../../src/protocols/http/index.ts'
+import type { HttpServer, HttpServerOptions } from '../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
+import { SteppedClock } from '../../support/fake-clock.ts'
 import { call, raw } from '../../support/http-client.ts'
 import { until } from '../../support/until.ts'
 import { httpServer } from './harness.ts'
 
 const test = suite('drain')
 
-async function start(): Promise<{ cache: FakeCache; server: HttpServer; port: number }> {
+async function start(
+  options: Partial<HttpServerOptions> = {},
+): Promise<{ cache: FakeCache; server: HttpServer; port: number }> {
   const cache = new FakeCache()
   cache.put('k', 'v')
-  const server = httpServer({ cache, maxBodyBytes: 1024 })
+  const server = httpServer({ cache, maxBodyBytes: 1024, ...options })
   return { cache, server, port: await server.listen('127.0.0.1', 0) }
 }
 
@@ -102,16 +105,17 @@ test('close finishes current responses and accepts no more connections', async (
 })
 
 test('a request that still arrives during close is served', async () => {
-  const { server, port } = await start()
+  const clock = new SteppedClock()
+  const { server, port } = await start({ clock })
   let received = ''
   const socket = connect(port, '127.0.0.1', () => socket.write('GET /get/k HTTP/1.1\r\n'))
   socket.on('data', (chunk) => {
     received += chunk
   })
   const ended = new Promise((resolve) => socket.on('close', resolve))
-  await new Promise((resolve) => setTimeout(resolve, 20))
+  await until(() => server.stats().connections === 1)
   const closing = server.close(5000)
-  await new Promise((resolve) => setTimeout(resolve, 20))
+  clock.advance(20)
   socket.write('Host: x\r\n\r\n')
   await ended
   await closing
@@ -119,7 +123,8 @@ test('a request that still arrives during close is served', async () => {
 })
 
 test('requests that arrive on idle connections during close are served', async () => {
-  const { server, port } = await start()
+  const clock = new SteppedClock()
+  const { server, port } = await start({ clock })
   const request = 'GET /get/k HTTP/1.1\r\nHost: x\r\n\r\n'
   const open = async (first: string, answer: RegExp): Promise<() => Promise<string>> => {
     let received = ''
@@ -141,9 +146,9 @@ test('requests that arrive on idle connections during close are served', async (
     await open(request, /"v"$/),
     await open(`POST /set HTTP/1.1\r\nHost: x\r\nContent-Length: 7\r\n\r\n{"a":1}`, /\}$/),
   ]
-  await new Promise((resolve) => setTimeout(resolve, 20))
+  await until(() => server.stats().connections === 3)
   const closing = server.close(5000)
-  await new Promise((resolve) => setTimeout(resolve, 20))
+  clock.advance(20)
   for (const ask of again) assert.match(await ask(), /^HTTP\/1.1 200 OK\r\n.*connection: close\r\n.*"v"$/is)
   await closing
 })

@@ -4,6 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { HttpServer, HttpServerOptions } from '../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
+import { SteppedClock } from '../../support/fake-clock.ts'
 import { call, raw } from '../../support/http-client.ts'
 import { until } from '../../support/until.ts'
 import { httpServer } from './harness.ts'
@@ -76,7 +77,8 @@ test('a connection is closed after the idle timeout', async () => {
 })
 
 test('a connection that is used or waits for a response is not idle', async () => {
-  const { cache, server, port } = await start({ idleTimeoutMs: 150 })
+  const clock = new SteppedClock()
+  const { cache, server, port } = await start({ clock, idleTimeoutMs: 150 })
   const socket = await open(port)
   let received = ''
   socket.on('data', (chunk) => {
@@ -85,11 +87,12 @@ test('a connection that is used or waits for a response is not idle', async () =
   for (let i = 1; i <= 6; i++) {
     socket.write(GET)
     await until(() => received.split('"v"').length === i + 1)
-    await new Promise((resolve) => setTimeout(resolve, 50))
+    clock.advance(100)
   }
   cache.hold()
   socket.write(GET)
-  await new Promise((resolve) => setTimeout(resolve, 400))
+  await until(() => cache.waiting === 1)
+  clock.advance(400)
   cache.release()
   await until(() => received.split('"v"').length === 8)
   socket.destroy()
