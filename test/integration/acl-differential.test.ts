@@ -130,7 +130,7 @@ test('ACL DRYRUN has the same reply for random rules and commands', async ({ red
       const file = `user default on nopass ~* &* +@all\nuser someone ${words.join(' ')}`
       const accepted = (await theirs.ask('ACL', 'SETUSER', 'someone', 'reset', ...words)).toString() === '+OK\r\n'
       if (!accepted) {
-        assert.throws(() => parseUsers(file, INDEX), undefined, `seed ${seed}: Redis refuses ${words.join(' ')}`)
+        assert.throws(() => parseUsers(file, INDEX), /^line \d+: /, `seed ${seed}: Redis refuses ${words.join(' ')}`)
         continue
       }
       access.replace(parseUsers(file, INDEX))

@@ -15,7 +15,7 @@ test('the fraction of an integer is dropped', () => {
 })
 
 test('a message that cannot be encoded leaves nothing in the next one', () => {
-  assert.throws(() => encode(proto.Process, { name: 'a', generation: -1 }))
+  assert.throws(() => encode(proto.Process, { name: 'a', generation: -1 }), /invalid uint64/)
   assert.is(encode(proto.Count, { count: 1 }).toString('hex'), '0801')
 })
 

@@ -391,7 +391,10 @@ test('changed metadata is known to all members within 150 ms', () => {
   cluster.clock.runUntilTrue(() => know(3), 4, 'three are reported at once', 1)
   cluster.clock.runUntilTrue(() => know(4), 150, 'the change is known', 1)
   for (const node of others) assert.match(node.events.at(-1) as string, /a-0\/\d+ alive -> alive$/)
-  assert.throws(() => a.swim.updateMeta({ zone: 'z'.repeat(255), uid: 'u'.repeat(255) }), RangeError)
+  assert.throws(
+    () => a.swim.updateMeta({ zone: 'z'.repeat(255), uid: 'u'.repeat(255) }),
+    (error: Error) => error instanceof RangeError,
+  )
   const { incarnation } = a.swim.self()
   a.swim.updateMeta({ leaving: true })
   assert.is(a.swim.self().incarnation, incarnation, 'unchanged metadata is not gossiped')

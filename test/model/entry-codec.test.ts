@@ -146,8 +146,14 @@ test('a stamp without any possible later stamp is malformed', () => {
 
 test('a key or name that is too long is an error without a partial write', () => {
   const bytes = new ByteWriter()
-  assert.throws(() => encodeEntry(bytes, fill(new Entry(), { ...SAMPLE, key: 'k'.repeat(65_536) })), RangeError)
-  assert.throws(() => encodeEntry(bytes, fill(new Entry(), { ...SAMPLE, writer: 'w'.repeat(256) })), RangeError)
+  assert.throws(
+    () => encodeEntry(bytes, fill(new Entry(), { ...SAMPLE, key: 'k'.repeat(65_536) })),
+    (error: Error) => error instanceof RangeError,
+  )
+  assert.throws(
+    () => encodeEntry(bytes, fill(new Entry(), { ...SAMPLE, writer: 'w'.repeat(256) })),
+    (error: Error) => error instanceof RangeError,
+  )
   assert.is(bytes.length, 0)
 })
 

@@ -298,7 +298,7 @@ test('a write that does not reach the replica is readable but not acknowledged, 
   run.clock.advance(1000)
   run.kill(one.name)
   run.network.joinAll()
-  assert.throws(answer, 'the answer')
+  assert.throws(answer, /the answer: not so/)
   run.clock.advance(10_000)
   assert.is(readBack(run, two, key), 'confirmed')
   run.close()

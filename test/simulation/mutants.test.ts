@@ -40,7 +40,7 @@ for (const [name, mutant] of Object.entries(MUTANTS)) {
 
 test('a rewrite whose snippet is missing or occurs twice is refused', () => {
   for (const find of ['no such thing', 'const'])
-    assert.throws(() => rewrite([{ file: 'node/node.ts', find, replace: '' }]), 'a rewrite looks for one')
+    assert.throws(() => rewrite([{ file: 'node/node.ts', find, replace: '' }]), /a rewrite looks for one/)
 })
 
 test.run()

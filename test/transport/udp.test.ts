@@ -47,7 +47,10 @@ test('a packet of the maximum size is delivered with the address of its sender',
 test('a packet over the limit is a RangeError', async () => {
   const a = await open()
   try {
-    assert.throws(() => a.send('127.0.0.1:9', Buffer.alloc(1401)), RangeError)
+    assert.throws(
+      () => a.send('127.0.0.1:9', Buffer.alloc(1401)),
+      (error: Error) => error instanceof RangeError,
+    )
   } finally {
     await a.close()
   }

@@ -291,7 +291,10 @@ for (const [min, max, meets] of [
 
 test('names, metadata, generations and unknown fields over their limits are malformed', () => {
   const refused = (bytes: Buffer): void => {
-    assert.throws(() => decodeRecord(bytes))
+    assert.throws(
+      () => decodeRecord(bytes),
+      (error: Error) => error instanceof MalformedError,
+    )
     const message = Buffer.concat([Buffer.from([5, bytes.length >> 8, bytes.length & 0xff]), bytes])
     assert.equal(codec.decodePacket(codec.encodePacket([message]), 'a-0'), { ok: false, reason: 'malformed' })
   }
@@ -302,7 +305,10 @@ test('names, metadata, generations and unknown fields over their limits are malf
   refused(encodeRecord(record({ incarnation: MAX_ORDINAL })))
   refused(encodeRecord(record({ extra: Buffer.alloc(257) })))
   refused(encodeRecord(record({ metaBytes: Buffer.alloc(MAX_META_BYTES + 1) })))
-  assert.throws(() => encodeMeta({ ...meta('u'.repeat(255)), zone: 'z'.repeat(255) }), RangeError)
+  assert.throws(
+    () => encodeMeta({ ...meta('u'.repeat(255)), zone: 'z'.repeat(255) }),
+    (error: Error) => error instanceof RangeError,
+  )
 })
 
 test('a push/pull has a limited number of members, and one with a larger count is malformed', () => {

@@ -68,7 +68,7 @@ test('withheld keys enter the log when they are released, with their own bytes a
 
 test('a write that throws does not withhold later ones', () => {
   const log = new WriteLog(() => WRITE_LOG_CHUNK_BYTES)
-  assert.throws(() => log.withhold(() => JSON.parse('')))
+  assert.throws(() => log.withhold(() => JSON.parse('')), /JSON/)
   add(log, 'later', 10)
   assert.equal(since(log, 0), ['later'])
 })

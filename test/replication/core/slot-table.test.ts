@@ -73,11 +73,13 @@ test('a batch of changes is reported once, at its end', () => {
   assert.equal(observer.take(), NOTHING)
   table.batch(() => table.markInSync(200, term('b', 10)))
   assert.equal(observer.take(), { routes: false, published: true, primaries: false })
-  assert.throws(() =>
-    table.batch(() => {
-      table.adopt(201, term('b', 10))
-      throw new Error('not all of them')
-    }),
+  assert.throws(
+    () =>
+      table.batch(() => {
+        table.adopt(201, term('b', 10))
+        throw new Error('not all of them')
+      }),
+    /not all of them/,
   )
   assert.ok(observer.take().routes, 'changes are reported even if the batch throws')
 })

@@ -5,6 +5,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { MalformedError } from '../../../src/lib/bytes.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import type { Context } from '../../../src/replication/core/context.ts'
@@ -47,7 +48,11 @@ class Scene {
           const { version } = this
           this.clock.after(1, () => {
             // `Calls` reports a failure after a response that could not be read.
-            if (this.isMalformed) assert.throws(() => done(null, Buffer.of(0)))
+            if (this.isMalformed)
+              assert.throws(
+                () => done(null, Buffer.of(0)),
+                (error: Error) => error instanceof MalformedError,
+              )
             if (version === null) done('lost', null)
             else done(null, tableOf(version))
           })
