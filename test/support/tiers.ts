@@ -77,6 +77,8 @@ export const NOT_QUICK = [
   'test/protocols/text/limits.test.ts',
   'test/replication/stream/old-copies.test.ts',
   'test/scripts/licenses.test.ts',
+  'test/server/options.test.ts',
+  'test/server/reports.test.ts',
   'test/store/free-memory.test.ts',
   'test/store/indexes/sorted-index.test.ts',
   'test/store/slab-store.test.ts',
