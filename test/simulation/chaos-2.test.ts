@@ -1,7 +1,6 @@
-/**
- * Chaos, seeds 33 to 38: see chaos/chaos.ts. `npm test` runs these, because they include runs with
- * volumes.
- */
+/** Chaos, the seeds of `npm test`: see chaos/chaos.ts. */
+import '../support/few-slots.ts'
+import { QUICK_SEEDS } from './chaos/plan.ts'
 import { chaosSuite } from './chaos/suite.ts'
 
-chaosSuite(33, 38).run()
+chaosSuite(QUICK_SEEDS.from, QUICK_SEEDS.to).run()

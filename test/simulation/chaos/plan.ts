@@ -149,7 +149,9 @@ const SIDECAR_SEED = 55
 const TRANSFER_SEEDS: readonly number[] = [1, 11, 14]
 /** Four of 64 seeds have pairs of keys: two planned and two of crashes, all without volumes. */
 const PAIR_SEEDS: readonly number[] = [1, 11, 27, 57]
-/** Five of 32 seeds have pipelining clients, and so do all seeds from a million. */
+/** The seeds of `npm test`. They include runs with volumes. */
+export const QUICK_SEEDS = { from: 33, to: 38 } as const
+/** Five of 32 seeds have pipelining clients. So do `QUICK_SEEDS` and all seeds from a million. */
 const PIPELINE_SEEDS: readonly number[] = [12, 15, 19, 21, 30]
 const ALL_PIPELINES_FROM = 1_000_000
 /** Four of 32 seeds run scripts: two planned, crashes and mixed. */
@@ -369,7 +371,10 @@ export function planOf(seed: number): Plan {
     // The long values of pairs would take half of a full store.
     pairs: !storage.full && PAIR_SEEDS.includes(seed % (4 * RARE)),
     scripts: SCRIPT_SEEDS.includes(seed % (2 * RARE)),
-    pipelines: seed >= ALL_PIPELINES_FROM || PIPELINE_SEEDS.includes(seed % (2 * RARE)),
+    pipelines:
+      seed >= ALL_PIPELINES_FROM ||
+      (seed >= QUICK_SEEDS.from && seed <= QUICK_SEEDS.to) ||
+      PIPELINE_SEEDS.includes(seed % (2 * RARE)),
     collections: COLLECTION_SEEDS.includes(seed % (2 * RARE)),
     patches: PATCH_SEEDS.includes(seed % (4 * RARE)),
     nearCaches: NEAR_CACHE_SEEDS.includes(seed % (2 * RARE)),
