@@ -261,7 +261,10 @@ scenario(
     scene.kill(a, b, c)
     scene.disks.volumes.delete(a)
     scene.startEarly(a)
-    scene.start(b, c)
+    scene.startEarly(b, c)
+    assert.ok(scene.run.instance(a).node.needsTakeover)
+    scene.run.instance(a).node.cache.topology.forceFailover()
+    scene.settle()
   },
 )
 
