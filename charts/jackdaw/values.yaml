@@ -305,7 +305,8 @@ grpcService:
 ingress:
   # -- Create an Ingress. Without `auth`, everybody who reaches it can read, write and flush.
   enabled: false
-  # -- Class of the Ingress. Empty: the default of the Kubernetes cluster.
+  # -- Class of the Ingress. Empty: the default of the Kubernetes cluster. For the load balancers of
+  # Google, AWS and Azure, see docs/guides/platforms.md.
   className: ""
   # -- Host name for HTTP. Empty: all host names. Only one release in a Kubernetes cluster may do
   # that, because two would receive each other's requests.

@@ -545,7 +545,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   idleTimeoutMs: {
     type: { kind: 'integer', unit: 'ms', min: 0, max: 86_400_000 },
     fallback: 0,
-    doc: 'Close client connections that were idle for this long. Subscribers and blocked clients stay connected. 0 disables the limit, except for HTTP (100 s).',
+    doc: 'Close client connections that were idle for this long. Subscribers and blocked clients stay connected. 0 disables the limit, except for HTTP (620 s).',
     higher: 'clients that rarely send requests keep their connections',
     lower: 'connections of vanished clients are closed earlier',
   },

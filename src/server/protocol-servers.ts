@@ -49,11 +49,11 @@ export interface ProtocolServersOptions {
 }
 
 /**
- * Idle timeout of HTTP connections unless `idleTimeoutMs` is set. It exceeds the 90 s for which
- * proxies keep idle connections, so that the server does not close a connection that a proxy is
- * about to reuse.
+ * Idle timeout of HTTP connections unless `idleTimeoutMs` is set. It exceeds the time for which
+ * proxies keep idle connections, up to 600 s at Google's load balancer, so that the server does not
+ * close a connection that a proxy is about to reuse.
  */
-const HTTP_IDLE_MS = 100_000
+const HTTP_IDLE_MS = 620_000
 
 /**
  * Each member numbers its Redis clients from a random start below this limit. IDs must be unique in

@@ -1,9 +1,10 @@
 {{- if .Values.ingress.enabled }}
+{{- $annotations := merge (dict) (.Values.ingress.annotations | default dict) ((include "jackdaw.healthCheck" . | fromYaml).ingress | default dict) }}
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
   name: {{ include "jackdaw.fullname" . }}
-  {{- include "jackdaw.metadata" (dict "root" . "annotations" .Values.ingress.annotations) | nindent 2 }}
+  {{- include "jackdaw.metadata" (dict "root" . "annotations" $annotations) | nindent 2 }}
 spec:
   {{- with .Values.ingress.className }}
   ingressClassName: {{ . }}

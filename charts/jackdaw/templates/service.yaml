@@ -1,10 +1,11 @@
 {{- if ne (include "jackdaw.protocols" .) "grpc" }}
+{{- $annotations := merge (dict) (.Values.service.annotations | default dict) ((include "jackdaw.healthCheck" . | fromYaml).service | default dict) }}
 # For clients. It contains only ready pods.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "jackdaw.fullname" . }}
-  {{- include "jackdaw.metadata" (dict "root" . "labels" .Values.service.labels "annotations" .Values.service.annotations) | nindent 2 }}
+  {{- include "jackdaw.metadata" (dict "root" . "labels" .Values.service.labels "annotations" $annotations) | nindent 2 }}
 spec:
   type: {{ .Values.service.type }}
   {{- with .Values.service.externalTrafficPolicy }}
