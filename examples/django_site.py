@@ -14,12 +14,18 @@ from django.core.management import execute_from_command_line
 from django.http import HttpResponse
 from django.urls import path
 from django.views.decorators.cache import cache_page
+from redis.maint_notifications import EndpointType, MaintNotificationsConfig
 
 settings.configure(
     CACHES={
         "default": {
             "BACKEND": "django.core.cache.backends.redis.RedisCache",
             "LOCATION": os.environ.get("CACHE_URL", "redis://127.0.0.1:6379"),
+            "OPTIONS": {
+                "socket_timeout": 5,
+                # Reconnects before a member stops.
+                "maint_notifications_config": MaintNotificationsConfig(endpoint_type=EndpointType.NONE),
+            },
         }
     },
     SESSION_ENGINE="django.contrib.sessions.backends.cache",

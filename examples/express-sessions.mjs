@@ -3,20 +3,28 @@
 //   npm install express express-session connect-redis redis
 //   SESSION_SECRET=change-me node express-sessions.mjs
 //   curl -b cookies -c cookies localhost:3000/visits
+import { setTimeout as sleep } from 'node:timers/promises'
 import { RedisStore } from 'connect-redis'
 import express from 'express'
 import session from 'express-session'
 import { createClient } from 'redis'
 
-// Without a listener for errors, the process would end when a member closes the connection.
-const client = await createClient({ url: process.env.CACHE_URL ?? 'redis://127.0.0.1:6379' })
-  .on('error', console.error)
-  .connect()
+function connect() {
+  const client = createClient({
+    url: process.env.CACHE_URL ?? 'redis://127.0.0.1:6379',
+    // Reconnects before a member stops. The URL must have a port for that.
+    maintEndpointType: 'none',
+  })
+  // Without a listener for errors, the process would end when a member closes the connection.
+  client.on('error', console.error).connect().catch(console.error)
+  return client
+}
 
+const store = new RedisStore({ client: connect() })
 const app = express()
 app.use(
   session({
-    store: new RedisStore({ client }),
+    store,
     secret: process.env.SESSION_SECRET,
     resave: false,
     saveUninitialized: false,
@@ -31,3 +39,12 @@ app.post('/logout', ({ session }, response, next) =>
   session.destroy((error) => (error ? next(error) : response.sendStatus(204))),
 )
 app.listen(process.env.PORT ?? 3000)
+
+// Replace a client that does not answer within 5 s. node-redis 6.4 has no time limit for replies,
+// and once it has moved to another member, it cannot restore a lost connection.
+while (true) {
+  await sleep(1000)
+  if (await Promise.race([store.client.ping().catch(console.error), sleep(5000)])) continue
+  store.client.destroy()
+  store.client = connect()
+}

@@ -6,11 +6,18 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
 func main() {
 	ctx := context.Background()
-	cache := redis.NewClient(&redis.Options{Addr: "localhost:6379"})
+	cache := redis.NewClient(&redis.Options{
+		Addr:        "localhost:6379",
+		ReadTimeout: 5 * time.Second,
+		MaintNotificationsConfig: &maintnotifications.Config{
+			EndpointType: maintnotifications.EndpointTypeNone,
+		},
+	})
 	defer cache.Close()
 
 	if err := cache.Set(ctx, "user:7", "Ada", time.Minute).Err(); err != nil {

@@ -1,6 +1,7 @@
 <?php
 $cache = new Redis();
-$cache->connect('localhost', 6379);
+$cache->connect('localhost', 6379, 5);
+$cache->setOption(Redis::OPT_READ_TIMEOUT, 5);
 
 $cache->setex('user:7', 60, 'Ada');
 echo $cache->get('user:7'), "\n"; // Ada

@@ -7,7 +7,12 @@ import express from 'express'
 import { Redis } from 'ioredis'
 import { RateLimiterRedis } from 'rate-limiter-flexible'
 
-const storeClient = new Redis(process.env.CACHE_URL ?? 'redis://127.0.0.1:6379')
+const storeClient = new Redis(process.env.CACHE_URL ?? 'redis://127.0.0.1:6379', {
+  commandTimeout: 5000,
+  socketTimeout: 5000,
+  // Reconnects before a member stops.
+  maintEndpointType: 'none',
+})
 const limiter = new RateLimiterRedis({ storeClient, points: 10, duration: 60 })
 
 async function limit(request, response, next) {

@@ -62,7 +62,7 @@ logLevel: info
 # maxKeyBytes, maxValueBytes, maxBodyBytes, maxInputBytes, maxClients, outputBufferLimitBytes,
 # idleTimeoutMs, forwardTimeoutMs, maxStaleMs, ack, unshardedDatabases, notifyKeyspaceEvents,
 # partition, startWaitMs, maxAbsenceMs, slowRequestMs, protectedMode, httpTls, respTls, clusterTls,
-# textTls, grpcTls. With `evictionPolicy: noeviction`, `partition` is `refuse` by default.
+# textTls, grpcTls, movingAddress. With `evictionPolicy: noeviction`, `partition` is `refuse` by default.
 # Protected mode is off, because all clients of a pod come from other machines: without passwords,
 # everybody who reaches the Service can read and write.
 options: { protectedMode: "off" }

@@ -2,7 +2,13 @@
 // invalidation, and older entries are misses. The clocks of the application's machines must agree.
 import { Redis } from 'ioredis'
 
-const cache = new Redis(process.env.CACHE_URL ?? 'redis://127.0.0.1:6379', { lazyConnect: true, commandTimeout: 5000 })
+const cache = new Redis(process.env.CACHE_URL ?? 'redis://127.0.0.1:6379', {
+  lazyConnect: true,
+  commandTimeout: 5000,
+  socketTimeout: 5000,
+  // Reconnects before a member stops.
+  maintEndpointType: 'none',
+})
 // Tags must live as long as entries.
 const MAX_TTL_SECONDS = 86_400
 // Next.js expects that a read waits for an unfinished write of the same key.

@@ -7,7 +7,7 @@ def allow_replicas(connection):
     connection.read_response()
 
 
-cache = redis.Redis(host="localhost", port=6379, redis_connect_func=allow_replicas)
+cache = redis.Redis(host="localhost", port=6379, socket_timeout=5, redis_connect_func=allow_replicas)
 cache.set("product:1", "5")
 
 # A replica may answer, so the new value can be missing for a moment.

@@ -89,6 +89,7 @@ export interface Options {
   readonly ack: 'local' | 'replica' | 'all'
   readonly notifyKeyspaceEvents: string
   readonly drainMs: number
+  readonly movingAddress: string | null
   readonly stopTimeoutMs: number
   readonly aclFile: string | null
   readonly passwordFile: string | null
@@ -585,6 +586,17 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     doc: 'How long the member accepts new connections after SIGTERM.',
     higher: 'slow load balancers lose no request; each pod of a rolling update takes longer',
     lower: 'faster stops; connections that a load balancer still sends here are refused',
+  },
+  movingAddress: {
+    // No IPv6 address, because node-redis splits at the first colon.
+    type: {
+      kind: 'text',
+      pattern: /^[A-Za-z0-9._-]{1,253}:[0-9]{1,5}$/,
+      rule: 'a host name or IPv4 address with a port, such as jackdaw.caches.svc:6379',
+    },
+    fallback: null,
+    fallbackText: 'none',
+    doc: 'Address to which a stopping member sends Redis clients that ask for one, usually that of the Service. All clients must reach it. Read docs/guides/applications.md first if they use node-redis.',
   },
   stopTimeoutMs: {
     type: { kind: 'integer', unit: 'ms', min: 1, max: 3_600_000 },

@@ -9,6 +9,7 @@
  */
 import { isIPv6 } from 'node:net'
 import { parseArgs } from 'node:util'
+import { parseAddress } from '../lib/address.ts'
 import { ConfigError } from './config-error.ts'
 import type { Machine } from './machine.ts'
 import {
@@ -225,6 +226,8 @@ function refuseContradictions(options: Options, machine: Machine): void {
   refuseKeys(options)
   refuseTls(options)
   refuseUsers(options)
+  if (options.movingAddress !== null && parseAddress(options.movingAddress) === null)
+    throw new ConfigError(`movingAddress is ${options.movingAddress}, but its port must be from 1 to 65535`)
   const { maxValueBytes, maxBodyBytes, maxInputBytes, maxMemoryBytes, outputBufferLimitBytes, drainMs, stopTimeoutMs } =
     options
   if (machine.memoryLimitBytes !== null && maxMemoryBytes > machine.memoryLimitBytes) {

@@ -144,6 +144,7 @@ export class ProtocolServers {
       version,
       clientIdBase: randomBelow(random, MAX_CLIENT_ID_BASE),
       maxRequestBytes: maxBodyBytes,
+      movingAddress: options.movingAddress,
       debugCommands: options.debugCommands === 'on',
       notifyKeyspaceEvents: options.notifyKeyspaceEvents,
       info,

@@ -101,6 +101,7 @@ test('all options have defaults', () => {
     logLevel: 'info',
     slowRequestMs: 100,
     debugCommands: 'off',
+    movingAddress: null,
     dataDir: null,
     persistSync: 'everysec',
   })
@@ -317,6 +318,7 @@ test('contradicting options are rejected', () => {
     [['--discovery', 'kubernetes'], 'kubernetesNamespace is not given'],
     [kubernetes, 'kubernetesStatefulSet is not given'],
     [['--kubernetes-service-label=serves'], 'kubernetesServiceLabel is given'],
+    [['--moving-address=jackdaw:70000'], 'its port must be from 1 to 65535'],
     [['--kubernetes-primary-label=leads'], 'kubernetesPrimaryLabel is given'],
     [
       ['--max-value-bytes', '17MiB'],

@@ -254,6 +254,12 @@ export interface RespServerState {
   resetStats(): void
 }
 
+/**
+ * The two forms of the notification MOVING. With an address, a client reconnects at once. Without
+ * one, it reconnects to its configured address after half of the remaining time.
+ */
+export type StopNotice = 'with-address' | 'without-address'
+
 export class Session implements Requester, ErrorCounter {
   readonly id: number
   /** The protocol over which the commands arrive. */
@@ -261,6 +267,8 @@ export class Session implements Requester, ErrorCounter {
   /** The client's address and this member's address, each as `host:port`. */
   readonly address: string
   readonly localAddress: string
+  /** The address to which MOVING can send this client. `null` if there is no usable one. */
+  readonly movingAddress: string | null
   /** When the connection was accepted, by `Clock.now`. */
   readonly createdAtMs: number
   readonly server: RespServerState
@@ -311,10 +319,10 @@ export class Session implements Requester, ErrorCounter {
    */
   holdsMessages = false
   /**
-   * True if the client has asked to be notified before this member stops and closes the connection
-   * (CLIENT MAINT_NOTIFICATIONS).
+   * The notification that the client wants before this member stops and closes the connection
+   * (CLIENT MAINT_NOTIFICATIONS). `null`: none.
    */
-  hearsMoves = false
+  stopNotice: StopNotice | null = null
   protocol: 2 | 3 = 2
   /** The cache of the selected database. `database` is its number. */
   cache: Cache
@@ -383,6 +391,7 @@ export class Session implements Requester, ErrorCounter {
     readonly via?: Session['via']
     readonly address: string
     readonly localAddress: string
+    readonly movingAddress?: string | null
     readonly local: boolean
     readonly server: RespServerState
     readonly control: SessionControl
@@ -392,6 +401,7 @@ export class Session implements Requester, ErrorCounter {
     this.via = options.via ?? 'resp'
     this.address = options.address
     this.localAddress = options.localAddress
+    this.movingAddress = options.movingAddress ?? null
     this.local = options.local
     this.server = options.server
     this.timing = new Timing(this.server.clock)
@@ -503,13 +513,16 @@ export class Session implements Requester, ErrorCounter {
 
   /**
    * Sends the maintenance notification MOVING, as Redis does, if this member is stopping and the
-   * client has asked to be notified. The notification states in how many seconds the connection
-   * will be closed. After half of that time, the client opens a new connection and lets its
-   * commands on the old one finish, so that the close interrupts no request.
+   * client has asked for this form. The notification states in how many seconds the connection will
+   * be closed. The client opens a new connection and lets its commands on the old one finish, so
+   * that the close interrupts no request.
    */
-  tellOfStop(): void {
+  tellOfStop(notice: StopNotice): void {
     const { closesAtMs, clock } = this.server
-    if (!this.hearsMoves || closesAtMs === null) return
+    if (this.stopNotice !== notice || closesAtMs === null) return
+    const address = notice === 'with-address' ? this.movingAddress : null
+    // node-redis drops its subscriptions when it moves, but restores them after a close.
+    if (address !== null && this.subscriptions > 0) return
     const seconds = Math.max(0, Math.floor((closesAtMs - clock.now()) / 1000))
     this.control.send((reply) => {
       // Send a push message even in RESP2: the client would mistake an array for the reply to a
@@ -520,7 +533,8 @@ export class Session implements Requester, ErrorCounter {
       reply.text('MOVING')
       reply.integer(1)
       reply.integer(seconds)
-      reply.nil()
+      if (address === null) reply.nil()
+      else reply.text(address)
     })
   }
 

@@ -29,6 +29,7 @@ import { formatAddress } from '../../lib/address.ts'
 import { buffers } from '../../lib/buffer-pool.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
+import { movingAddressFor } from './moving-address.ts'
 import type { ParsedBatch } from './parsed-batch.ts'
 import { type BufferUser, type ReplyBufferPool, SLAB_BYTES } from './reply-buffer-pool.ts'
 import { COMMAND, CROSS_PROTOCOL, NEEDS_MORE, Parser, type ParserLimits } from './wire/parser.ts'
@@ -59,6 +60,7 @@ export interface ConnectionContext extends CommandContext {
   readonly counters: RespCounters
   readonly parserLimits: ParserLimits
   readonly clientMemory: ClientMemory
+  readonly movingAddress: string | null
   /** Returns the time after which an idle connection is closed. 0: never. */
   readonly idleTimeoutMs: () => number
   /** Called when the connection is closed. */
@@ -160,6 +162,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
       // The fallbacks are needed because a socket that is already closed has no address.
       address: formatAddress(socket.remoteAddress ?? '?', socket.remotePort ?? 0),
       localAddress: formatAddress(socket.localAddress ?? '?', socket.localPort ?? 0),
+      movingAddress: movingAddressFor(socket, context.movingAddress),
       local: isSameMachine(socket.remoteAddress, socket.localAddress),
       server: context.server,
       control: this,

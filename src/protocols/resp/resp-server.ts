@@ -88,6 +88,8 @@ export interface RespServerOptions {
   readonly clusterTls?: ClientTls | undefined
   /** The offset for client IDs: this server assigns only IDs above this number. Default: 0. */
   readonly clientIdBase?: number
+  /** The `host:port` that the notification MOVING names. Default: none. */
+  readonly movingAddress?: string | null
   /** Whether the DEBUG command is enabled. */
   readonly debugCommands: boolean
   /**
@@ -193,6 +195,7 @@ export class RespServer {
   #accepted = 0
   #rejected = 0
   #checkTimer: Timer | null = null
+  #noticeTimer: Timer | null = null
   #closesAtMs: number | null = null
   #closing = false
   #statsBaseline: RespStats | null = null
@@ -278,11 +281,16 @@ export class RespServer {
 
   /**
    * Begins the shutdown: tells the clients that asked for maintenance notifications that their
-   * connections will be closed in `drainMs`.
+   * connections will be closed in `drainMs`. Clients move at once if they get an address, so those
+   * are told after half of the time, when the Service no longer leads to this member.
    */
   drain(drainMs: number): void {
-    this.#closesAtMs = this.#options.clock.now() + drainMs
-    for (const session of this.#sessions.values()) session.tellOfStop()
+    const { clock } = this.#options
+    this.#closesAtMs = clock.now() + drainMs
+    for (const session of this.#sessions.values()) session.tellOfStop('without-address')
+    this.#noticeTimer = clock.after(drainMs / 2, () => {
+      for (const session of this.#sessions.values()) session.tellOfStop('with-address')
+    })
     this.#keyspaceEvents.sync.run()
   }
 
@@ -295,6 +303,7 @@ export class RespServer {
     this.#closing = true
     this.#leases.close()
     this.#checkTimer?.cancel()
+    this.#noticeTimer?.cancel()
     this.#pause.end()
     const closed = Promise.all([stopListening(this.#server), stopListening(this.#clusterServer)])
     const deadline = clock.after(graceMs, () => {
@@ -390,6 +399,8 @@ export class RespServer {
       nowhere: new ReplyWriter(NOWHERE, NOWHERE_BYTES),
       maxTransactionBytes: maxRequestBytes,
       redirects: cluster ? this.#redirects : null,
+      // A cluster client needs a connection to each member, which a Service cannot give it.
+      movingAddress: cluster ? null : (this.#options.movingAddress ?? null),
       server: this.#buildState(cluster),
       reader: tls === undefined ? this.#readBuffer : EVENT_READER,
       writers: new ReplyBufferPool(this.#options.clock),

@@ -42,7 +42,7 @@ const HELP = [
   '    Close the connections that match all options: ADDR, LADDR, TYPE, USER, ID; SKIPME (yes|no).',
   'LIST [TYPE <type>] [ID <id> [<id> ...]]',
   '    Return information about all connections.',
-  'MAINT_NOTIFICATIONS (ON|OFF) [MOVING-ENDPOINT-TYPE NONE]',
+  'MAINT_NOTIFICATIONS (ON|OFF) [MOVING-ENDPOINT-TYPE type]',
   '    Notify this connection before the member closes it, so that the client can reconnect in time.',
   'MAXSTALE [<milliseconds>]',
   '    Return or set how old the data may be that this connection reads from replicas. 0: read from the primary.',
@@ -132,7 +132,7 @@ export const CLIENT_COMMAND: CommandRow = containerRow(
       -3,
       PLAIN,
       'Notifies this connection before the member closes it, so that the client can reconnect in time.',
-      'ON | OFF [MOVING-ENDPOINT-TYPE NONE]',
+      'ON | OFF [MOVING-ENDPOINT-TYPE type]',
       '8.4.0',
       hearMoves,
     ),
@@ -246,19 +246,26 @@ function maxStale({ args, session, reply }: Call): void {
   reply.ok()
 }
 
+const ADDRESS_TYPES = ['INTERNAL-IP', 'INTERNAL-FQDN', 'EXTERNAL-IP', 'EXTERNAL-FQDN']
+
 /**
- * Executes CLIENT MAINT_NOTIFICATIONS. Only the endpoint type NONE is supported, which means that a
- * notification does not tell the client where to reconnect. The member could not name a usable
- * address, because the client may connect through a Kubernetes Service or a proxy.
+ * Executes CLIENT MAINT_NOTIFICATIONS. All endpoint types except NONE get the same address: clients
+ * accept a host name for any of them, and they take a Service for external if its IP address is not
+ * in a private range. Without an address, these types are refused, because node-redis fails an
+ * assertion if MOVING lacks the address that it has asked for.
  */
 function hearMoves({ args, session, reply }: Call): void {
   const hears = readSwitch(args, 2)
   if (args.count !== 3 && !(args.count === 5 && args.is(3, 'MOVING-ENDPOINT-TYPE'))) throw new ReplyError(SYNTAX_ERROR)
-  if (args.count === 5 && !args.is(4, 'NONE'))
-    throw new ReplyError('ERR the only supported MOVING-ENDPOINT-TYPE is NONE')
-  session.hearsMoves = hears
+  const notice = args.count === 5 && !args.is(4, 'NONE') ? 'with-address' : 'without-address'
+  if (notice === 'with-address') {
+    if (session.movingAddress === null) throw new ReplyError('ERR the only supported MOVING-ENDPOINT-TYPE is NONE')
+    if (!ADDRESS_TYPES.some((type) => args.is(4, type))) throw new ReplyError(SYNTAX_ERROR)
+  }
+  session.stopNotice = hears ? notice : null
   reply.ok()
-  session.tellOfStop()
+  // No address is sent here: while it leads to this member, the client would reconnect in a loop.
+  session.tellOfStop('without-address')
 }
 
 function setInfo({ args, session, reply }: Call): void {
