@@ -7,21 +7,24 @@
  * say. Some ecosystems also have a test program, for their usual test framework. All run in
  * `~/.cache/jackdaw-libraries`. An ecosystem whose tool is missing is skipped.
  *
+ * The libraries that follow the notification MOVING then run through rolling updates (`roll/`).
+ *
  * At the end, the client for Node.js is tested with the oldest version that it supports. The last
  * line is `N passed, N failed`. Arguments such as `Python Node.js` select ecosystems.
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { type AddressInfo, connect, createServer, type Server } from 'node:net'
+import type { AddressInfo } from 'node:net'
 import { homedir } from 'node:os'
-import { pipeline } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import manifest from '../../packages/client/package.json' with { type: 'json' }
 import { type Process, Processes } from '../support/processes.ts'
 import { reportSkip } from '../support/skip.ts'
 import { djangoSite, expressSessions, monitoring, nextCacheHandler, Programs, rateLimiter } from './applications.ts'
+import { type Callers, ROLLS, rollUnderCalls } from './roll/roll.ts'
+import { openService } from './service.ts'
 import { type Command, UPSTASH_FOR_NODE, UPSTASH_FOR_PYTHON, upstashVariables } from './upstash/programs.ts'
 
 type Application = (programs: Programs) => Promise<void>
@@ -36,6 +39,7 @@ interface Ecosystem {
   /** Where the example finds its libraries. Default: `examples`. */
   readonly exampleFolder?: string
   readonly tests?: Tests
+  readonly callers?: Callers
   /** Checks of the applications in `examples`. They run against three members only. */
   readonly applications?: readonly Application[]
 }
@@ -66,6 +70,7 @@ const ECOSYSTEMS: readonly Ecosystem[] = [
     ],
     example: ['venv/bin/python', 'python.py'],
     applications: [djangoSite],
+    callers: { command: ['venv/bin/python', 'roll/callers.py'], libraries: ['redis-py', 'redis-py-asyncio'] },
     tests: {
       command: ['venv/bin/python', 'libraries_test.py'],
       passed: /\.\.\. ok$/gm,
@@ -77,6 +82,7 @@ const ECOSYSTEMS: readonly Ecosystem[] = [
     lockFile: 'package-lock.json',
     install: [['npm', 'ci', '--no-audit', '--no-fund', '--loglevel=error']],
     applications: [expressSessions, rateLimiter, nextCacheHandler],
+    callers: { command: [process.execPath, 'roll/callers.mjs'], libraries: ['node-redis', 'ioredis'] },
     tests: {
       command: [process.execPath, '--test-reporter=tap', '--test-force-exit', 'libraries.test.mjs'],
       passed: /^ok /gm,
@@ -103,6 +109,7 @@ const ECOSYSTEMS: readonly Ecosystem[] = [
     // Compiles the libraries.
     install: [['go', 'test', '-run=^$']],
     example: ['go', 'run', 'go.go'],
+    callers: { command: ['go', 'run', 'roll/callers.go'], libraries: ['go-redis'] },
     tests: { command: ['go', 'test', '-v', '-count=1'], passed: /^--- PASS/gm, failed: /^--- FAIL/gm },
   },
   {
@@ -110,6 +117,7 @@ const ECOSYSTEMS: readonly Ecosystem[] = [
     lockFile: 'pom.xml',
     install: [['mvn', '-q', '-B', 'dependency:copy-dependencies', '-DoutputDirectory=lib']],
     example: ['java', '-cp', 'lib/*', 'Java.java'],
+    callers: { command: ['java', '-cp', 'lib/*', 'roll/Callers.java'], libraries: ['Lettuce'] },
   },
   {
     name: 'curl',
@@ -151,9 +159,9 @@ for (const names of [['jackdaw-0'], ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']]) {
   try {
     await processes.startAll()
     const members = [...processes.members.values()]
-    const service = await openService(members.map(({ respPort }) => respPort))
+    const service = await openService(() => members.map(({ respPort }) => respPort))
     const { port } = service.address() as AddressInfo
-    const httpService = await openService(members.map(({ url }) => Number(new URL(url).port)))
+    const httpService = await openService(() => members.map(({ url }) => Number(new URL(url).port)))
     const httpUrl = `http://127.0.0.1:${(httpService.address() as AddressInfo).port}`
     const variables = { REDIS_PORT: String(port), ...upstashVariables(httpUrl) }
     for (const { name, example, exampleFolder = 'examples', tests, applications = [] } of ready) {
@@ -169,6 +177,7 @@ for (const names of [['jackdaw-0'], ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']]) {
     await processes.close()
   }
 }
+await testRolls(ready.flatMap(({ callers }) => callers ?? []))
 if (only.length === 0) await testOldestNode()
 console.log(`${total.passed} passed, ${total.failed} failed, ${total.skipped} skipped`)
 process.exitCode = total.failed === 0 ? 0 : 1
@@ -253,6 +262,19 @@ async function testApplication(check: Application, programs: Programs): Promise<
   }
 }
 
+async function testRolls(callers: readonly Callers[]): Promise<void> {
+  if (callers.length === 0) return
+  cpSync(SOURCE, CACHE, { recursive: true })
+  for (const [name, roll] of Object.entries(ROLLS)) {
+    for (const { library, acknowledged, counter, errors } of await rollUnderCalls(roll, callers, CACHE)) {
+      const isRight = errors.length === 0 && counter === acknowledged
+      total[isRight ? 'passed' : 'failed']++
+      const figures = `${acknowledged} calls acknowledged, ${counter} counted, ${errors.length} errors`
+      console.log([`${isRight ? 'ok   ' : 'FAIL '} ${library}, ${name}: ${figures}`, ...new Set(errors)].join('\n'))
+    }
+  }
+}
+
 async function testOldestNode(): Promise<void> {
   const version = `${manifest.engines.node.replace('>=', '')}.0`
   const install = await run(['npm', 'install', '--no-audit', '--no-fund', '--prefix', 'oldest', `node@${version}`])
@@ -293,15 +315,4 @@ async function run(
   const child = spawn(program, args, { cwd: CACHE, env, stdio: ['ignore', 'pipe', 'pipe'], timeout: TIMEOUT_MS })
   const [[status], ...output] = await Promise.all([once(child, 'close'), text(child.stdout), text(child.stderr)])
   return { succeeded: status === 0, output: output.join('') }
-}
-
-/** Forwards each new connection to the next port. */
-async function openService(ports: readonly number[]): Promise<Server> {
-  let connections = 0
-  const server = createServer({ noDelay: true }, (client) => {
-    const member = connect({ port: ports[connections++ % ports.length] as number, noDelay: true })
-    pipeline(client, member, client, () => undefined)
-  })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  return server
 }
