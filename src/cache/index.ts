@@ -15,7 +15,7 @@ export { ClusterCache } from './cluster-cache.ts'
 export type { CacheStats } from './counters.ts'
 export { Database } from './databases.ts'
 export type { CacheCalls } from './ownership.ts'
-export type { ClusterInfo, Zones } from './topology/cluster-info.ts'
+export type { ClusterInfo } from './topology/cluster-info.ts'
 export { rangesInUse, roleOf } from './topology/cluster-report.ts'
 export type {
   ClusterMember,

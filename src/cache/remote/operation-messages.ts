@@ -148,14 +148,14 @@ function setArgument(operation: Operation, argument: number): void {
 
 /**
  * Encodes an operation. The encoding ends with the key, the length of the value, and the value,
- * which `Batch.add` relies on. `maxStaleMs` is set only for a read that is sent to a replica.
+ * which `Batch.add` relies on. Only members of version 0.4.0 send `max stale`, which is ignored.
  *
  *     u8 code | u8 present | u8 kind | u16 flags | u8 condition | [flag 0x8000: u32 result limit]
  *     | [1: u8 expiry mode | f64 ms] | [2: stamp | text writer or origin] | [4: u32 argument]
  *     | [32: u32 compared bytes] | [64: u48 first sent] | [128: u32 max stale] | [8: u8 ack]
  *     | [16: u32 length | tags] | u32 length | key | u32 length | value
  */
-export function writeOperation(writer: ByteWriter, operation: Operation, maxStaleMs: number = 0): void {
+export function writeOperation(writer: ByteWriter, operation: Operation): void {
   const {
     code,
     flags,
@@ -181,7 +181,6 @@ export function writeOperation(writer: ByteWriter, operation: Operation, maxStal
     (argument === 0 ? 0 : HAS_ARGUMENT) |
     (comparedBytes === 0 ? 0 : HAS_COMPARED) |
     (operation.isResent ? HAS_FIRST_SENT : 0) |
-    (maxStaleMs === 0 ? 0 : HAS_MAX_STALE) |
     (ack === AckMode.Local ? 0 : HAS_ACK) |
     (operation.tagsLength === 0 ? 0 : HAS_TAGS)
   if (present === 0 && !hasRoom) {
@@ -202,7 +201,6 @@ export function writeOperation(writer: ByteWriter, operation: Operation, maxStal
   if ((present & HAS_ARGUMENT) !== 0) writer.u32(Math.min(argument, MAX_ARGUMENT))
   if ((present & HAS_COMPARED) !== 0) writer.u32(comparedBytes)
   if ((present & HAS_FIRST_SENT) !== 0) writer.u48(operation.firstSentMs)
-  if ((present & HAS_MAX_STALE) !== 0) writer.u32(maxStaleMs)
   if ((present & HAS_ACK) !== 0) writer.u8(ack)
   if ((present & HAS_TAGS) !== 0) encodeTags(writer, operation)
   writer.block(key, keyStart, keyEnd).block(value, valueStart, valueEnd)
@@ -265,7 +263,7 @@ export function readOperation(reader: ByteReader, operation: Operation): Operati
   if ((present & HAS_ARGUMENT) !== 0) setArgument(operation, reader.u32())
   if ((present & HAS_COMPARED) !== 0) operation.comparedBytes = reader.u32()
   if ((present & HAS_FIRST_SENT) !== 0) operation.firstSentMs = reader.u48()
-  if ((present & HAS_MAX_STALE) !== 0) operation.maxStaleMs = reader.u32()
+  if ((present & HAS_MAX_STALE) !== 0) reader.u32()
   if ((present & HAS_ACK) !== 0) operation.ack = reader.u8() === AckMode.All ? AckMode.All : AckMode.Replica
   if ((present & HAS_TAGS) !== 0) decodeTags(reader, operation)
   const keyBytes = reader.u32()

@@ -305,7 +305,7 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
   )
   counter(
     'forwarded_requests_total',
-    'Requests forwarded to the primary of their slot or to a replica in this zone, retries included.',
+    'Requests forwarded to the primary of their slot, retries included.',
     ({ cache }) => cache.forwardedTotal,
   )
   counter(
