@@ -203,7 +203,7 @@ export class Database implements Cache {
     }
     operation.reset(Op.Set)
     if (refusal !== null) done(refusal, null)
-    else if (to < requests.length) this.#clock.soon(() => this.#checkAndSet(requests, to, done, timing))
+    else if (to < requests.length) this.#clock.queue.add(() => this.#checkAndSet(requests, to, done, timing))
     else this.#set(requests, done, timing)
   }
 

@@ -21,7 +21,7 @@ export interface FlowConnection extends MemoryClient, Pick<InputFlow, 'isExecuti
   readonly ended: boolean
   /** Executes `shared[0, length)`, or adds it to `waiting`. The bytes are valid during the call. */
   receive(shared: Buffer, length: number): void
-  /** Continues to execute requests after `yield`. */
+  /** Continues to execute requests after `yield` or `defer`. */
   resume(): void
 }
 
@@ -75,17 +75,24 @@ export class SocketFlow implements InputFlow {
     else if (this.socket.isPaused()) this.socket.resume()
   }
 
-  /** Serves the other clients, and then resumes the connection with a new time slice. */
+  /** Resumes the connection in the request queue. Call this when its time slice is over. */
   yield(): void {
     this.yielded = true
+    this.#context.clock.queue.add(() => this.#resume())
+  }
+
+  /** Resumes the connection at the end of this turn, or of a burst of new connections. */
+  defer(): void {
+    this.yielded = true
     const { clock, clientMemory } = this.#context
-    const resume = (): void => {
-      this.yielded = false
-      this.slice.begin()
-      this.#connection.resume()
-    }
-    if (clientMemory.gate.isInBurst) clientMemory.gate.afterBurst(resume)
-    else clock.soon(resume)
+    if (clientMemory.gate.isInBurst) clientMemory.gate.afterBurst(() => this.#resume())
+    else clock.soon(() => this.#resume())
+  }
+
+  #resume(): void {
+    this.yielded = false
+    this.slice.begin()
+    this.#connection.resume()
   }
 
   /**
@@ -111,7 +118,7 @@ export class SocketFlow implements InputFlow {
     // cannot starve other connections.
     if (!this.#lastReadFull) this.slice.begin(this.readMs)
     this.#lastReadFull = isFull
-    if (clientMemory.gate.isInBurst && !this.yielded) this.yield()
+    if (clientMemory.gate.isInBurst && !this.yielded) this.defer()
     this.#connection.receive(shared, length)
   }
 }

@@ -3,6 +3,8 @@
  * tests can control the time. `src/main.ts` and the tools in `bench/` create the system clock, and
  * `test/support/fake-clock.ts` has the virtual one.
  */
+import { type RequestQueue, RoundRobinQueue } from './request-queue.ts'
+
 export interface Timer {
   /** Cancels the timer. May be called twice, and after the timer has fired. */
   cancel(): void
@@ -31,6 +33,8 @@ export interface Clock {
    * be cancelled.
    */
   soon(fn: () => void): void
+  /** Where the long requests of this event loop take turns. */
+  readonly queue: RequestQueue
 }
 
 /**
@@ -71,6 +75,7 @@ const RESOLVED = Promise.resolve()
 
 /** The clock of the machine. Its timers do not keep the process running. */
 export class SystemClock implements Clock {
+  readonly queue: RequestQueue = new RoundRobinQueue(this)
   #cachedNow = 0
   #fresh = false
   // Invalidates the cached time. It runs as a microtask, after the current callback of the event

@@ -2,14 +2,14 @@
  * Time slice: how long one client is served before others.
  *
  * All clients share the event loop, and a pipeline, a pattern or a transaction may need seconds.
- * Long operations check their time slice regularly. When it is over, they continue after the input
- * of other clients has been handled.
+ * Long operations check their time slice regularly. A request that has used up its first slice
+ * continues in the request queue (`request-queue.ts`), where a slice ends with the queue's step.
  */
 import type { Clock } from './clock.ts'
 
 /**
- * The longest time for which one client is served before the other clients are served. A command
- * that is running when the time is up still completes.
+ * The length of a slice outside the request queue. A command that is running when the time is up
+ * still completes. Lower: ordinary pipelines wait behind long requests.
  */
 export const TIME_SLICE_MS = 2
 /** While a time slice is running, the clock is read only once per this many short steps of work. */
@@ -25,7 +25,7 @@ export class TimeSlice {
   }
 
   begin(nowMs: number = this.#clock.now()): this {
-    this.#untilMs = nowMs + TIME_SLICE_MS
+    this.#untilMs = Math.min(nowMs + TIME_SLICE_MS, this.#clock.queue.stepEndMs)
     this.#count = 0
     return this
   }
@@ -48,8 +48,8 @@ export class TimeSlice {
 }
 
 /**
- * Calls `each` for the items in order, until it returns false, and then calls `done`. Yields to the
- * event loop whenever a time slice is used up. If one slice is enough, `done` is called
+ * Calls `each` for the items in order, until it returns false, and then calls `done`. Waits in the
+ * request queue whenever a time slice is used up. If one slice is enough, `done` is called
  * synchronously.
  */
 export function forEachInSlices<Item>(
@@ -69,7 +69,7 @@ export function forEachInSlices<Item>(
         return
       }
       if (slice.overNow()) {
-        clock.soon(run)
+        clock.queue.add(run)
         return
       }
     }

@@ -12,6 +12,7 @@
 import { AssertionError } from 'node:assert'
 import type { Cache, Scan, ScanQuery } from '../cache/cache.ts'
 import type { Clock } from '../lib/clock.ts'
+import type { RequestQueue } from '../lib/request-queue.ts'
 
 /** Rethrows a failed assertion. Call this first wherever an exception becomes an error response. */
 export function rethrowIfFatal(error: unknown): void {
@@ -57,6 +58,7 @@ export class FaultBarrier {
       wallMs: () => clock.wallMs(),
       after: (ms, callback) => clock.after(ms, this.around(callback)),
       soon: (callback) => clock.soon(this.around(callback)),
+      queue: new GuardedQueue(clock.queue, this),
     }
   }
 
@@ -82,5 +84,28 @@ export class FaultBarrier {
           : property
       },
     })
+  }
+}
+
+/** The request queue, with each step behind a barrier. */
+class GuardedQueue implements RequestQueue {
+  readonly #queue: RequestQueue
+  readonly #barrier: FaultBarrier
+
+  constructor(queue: RequestQueue, barrier: FaultBarrier) {
+    this.#queue = queue
+    this.#barrier = barrier
+  }
+
+  get stepEndMs(): number {
+    return this.#queue.stepEndMs
+  }
+
+  add(step: () => void): void {
+    this.#queue.add(this.#barrier.around(step))
+  }
+
+  wait(): Promise<void> {
+    return this.#queue.wait()
   }
 }

@@ -7,7 +7,7 @@
  * after its request, so the script of a client that has left may still run for `MAX_BLOCKING_MS`.
  */
 import type { Clock, Timer } from '../lib/clock.ts'
-import { TIME_SLICE_MS } from '../lib/time-slice.ts'
+import { STEP_MS } from '../lib/request-queue.ts'
 import { type Protocol, ScriptStopped, TOO_LONG } from './instance.ts'
 import { MAX_BLOCKING_MS, MAX_SLICED_MS, MAX_TOTAL_MS, MS_PER_KEY } from './options.ts'
 
@@ -68,20 +68,18 @@ export class SlicedScript {
   isDue(): boolean {
     const ms = this.#clock.now() - this.#sliceMs
     if (ms > MAX_BLOCKING_MS) throw new ScriptStopped(TOO_LONG)
-    return ms >= TIME_SLICE_MS
+    return ms >= STEP_MS
   }
 
-  /**
-   * Yields to other clients until a later turn of the event loop. May reject with `ScriptStopped`.
-   */
+  /** Waits in the request queue. May reject with `ScriptStopped`. */
   pause(): Promise<void> {
-    return this.#waitFor(new Promise<void>((resolve) => this.#clock.soon(resolve)))
+    return this.#waitFor(this.#clock.queue.wait())
   }
 
   call(request: Buffer, protocol: Protocol): Buffer | Promise<Buffer> {
     const reply = this.#client.call(request, protocol)
     if (!Buffer.isBuffer(reply)) return this.#waitFor(reply)
-    return this.#clock.now() - this.#sliceMs < TIME_SLICE_MS ? reply : this.pause().then(() => reply)
+    return this.#clock.now() - this.#sliceMs < STEP_MS ? reply : this.pause().then(() => reply)
   }
 
   /** Ends the current time slice, waits for the promise, and then begins the next slice. */

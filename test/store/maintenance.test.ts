@@ -1,3 +1,4 @@
+import { RoundRobinQueue } from '../../src/lib/request-queue.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Background } from '../../src/lib/background.ts'
@@ -11,6 +12,7 @@ const ENTRY_MS = 0.005
 
 /** A clock with one timer. Time passes while the store works. */
 class WorkingClock implements Clock {
+  readonly queue = new RoundRobinQueue(this)
   #nowMs = 0
   #dueMs = 0
   #due: (() => void) | null = null

@@ -3,6 +3,7 @@
  * the clock of one machine: its wall clock may be wrong or jump, and the machine can be suspended,
  * after which it receives all input at once.
  */
+import { RoundRobinQueue } from '../../src/lib/request-queue.ts'
 import type { Clock, Timer } from '../../src/lib/clock.ts'
 
 interface Due {
@@ -16,6 +17,7 @@ interface Due {
 export const EPOCH_MS = 1_767_225_600_000
 
 export class FakeClock implements Clock {
+  readonly queue = new RoundRobinQueue(this)
   #now = 0
   #order = 0
   /** A binary heap by (at, order). */
@@ -138,6 +140,7 @@ function before(a: Due, b: Due): boolean {
 }
 
 export class HostClock implements Clock {
+  readonly queue = new RoundRobinQueue(this)
   readonly #base: FakeClock
   readonly #aheadMs: number
   readonly #waiting: (() => void)[] = []

@@ -458,9 +458,9 @@ export class ClusterCommands implements Cluster {
     }
     const step = (): void => {
       if (pass(hybrid.physicalMs(), COUNT_STEPS, count)) done(keys)
-      else clock.soon(step)
+      else clock.queue.add(step)
     }
-    step()
+    clock.queue.add(step)
   }
 
   sizesHere(): Sizes {
@@ -488,7 +488,7 @@ export class ClusterCommands implements Cluster {
       (slot) => this.#context.ownership.isPrimary(slot),
       into,
     )
-    if (outcome === 'unfinished') this.#context.clock.soon(() => this.#randomKeyHere(database, done))
+    if (outcome === 'unfinished') this.#context.clock.queue.add(() => this.#randomKeyHere(database, done))
     else done(outcome === 'found' ? Buffer.from(into.keyBytes()) : null)
   }
 }

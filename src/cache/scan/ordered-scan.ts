@@ -91,10 +91,10 @@ export class OrderedScan {
       const selection = this.#selections.of(query)
       if (selection === null) clock.after(waitMs, () => done(null))
       else if (selection.advance(hybrid.physicalMs())) done(this.#page(selection, query))
-      else if (clock.now() < untilMs) clock.soon(select)
+      else if (clock.now() < untilMs) clock.queue.add(select)
       else done(null)
     }
-    clock.soon(() => {
+    clock.queue.add(() => {
       // Each page helps to build the index, but not at the expense of its own pass.
       const steps = this.#selections.isPassRunning(query) ? 1 : INDEX_STEPS
       if (store.prepareSearch(query, hybrid.physicalMs(), steps)) done(this.#page(store, query))

@@ -152,7 +152,7 @@ export class ScanBuffer {
       }
       position = this.#context.store.scanSlot(slot, position, add, piece)
       if (position !== null) {
-        this.#context.clock.soon(step)
+        this.#context.clock.queue.add(step)
         return
       }
       this.#forgetOld()

@@ -110,7 +110,7 @@ export function executeInParts(
   const replied = (reply: Buffer): void => {
     if (long.add(reply) && long.replyBytes <= maxManyBytes) {
       if (long.replyBytes > SMALL_RESULT_BYTES) room?.release(long.replyBytes)
-      session.clock.soon(next)
+      session.clock.queue.add(next)
       return
     }
     if (long.replyBytes > maxManyBytes) later.reply.error(replyTooLarge(maxManyBytes))

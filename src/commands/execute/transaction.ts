@@ -124,10 +124,10 @@ export class TransactionExecutor {
    */
   run(): void {
     this.#slice.begin()
-    for (;;) {
+    for (let steps = 0; ; steps++) {
       if (this.#options.gone()) return
-      if (this.#slice.overNow()) {
-        this.#options.clock.soon(() => this.run())
+      if (steps > 0 && this.#slice.overNow()) {
+        this.#options.clock.queue.add(() => this.run())
         return
       }
       let looping = true

@@ -392,7 +392,10 @@ export class HttpConnection implements FlowConnection, ResponseSink {
   #serve(): void {
     const parser = this.#parser
     for (let pieces = 0; this.#wantsInput && this.#inputBytes > 0; pieces++) {
-      if (pieces > 0 && this.#flow.slice.overNow()) break
+      if (pieces > 0 && this.#flow.slice.overNow()) {
+        this.#flow.yield()
+        return
+      }
       if (this.#input.length === 0) this.#setInput(this.#flow.waiting.shift() ?? NO_BYTES)
       if (parser.requestBytes === 0) this.#requestSinceMs = this.#activeMs
       this.#at = parser.parse(this.#input, this.#at)
@@ -512,7 +515,7 @@ export class HttpConnection implements FlowConnection, ResponseSink {
   #settle(): void {
     if (this.#state === 'closed') return
     if (this.#wantsInput && !this.#flow.yielded) {
-      if (this.#inputBytes > 0) this.#flow.yield()
+      if (this.#inputBytes > 0) this.#flow.defer()
       else if (this.#inputEnded && this.#parser.requestBytes === 0) this.#end()
       else if (this.#inputEnded) this.#refuse(new CacheError('REQUEST_INVALID', 'the request is incomplete'))
     }

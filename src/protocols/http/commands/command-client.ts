@@ -231,7 +231,7 @@ export class CommandClient implements Output {
 
   #yield(): void {
     this.#yielded = true
-    this.#context.server.clock.soon(() => {
+    this.#context.server.clock.queue.add(() => {
       this.#yielded = false
       this.#work()
     })

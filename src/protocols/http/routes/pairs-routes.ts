@@ -210,7 +210,7 @@ function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
 }
 
 /**
- * Parses the body a part at a time, one part in each turn of the event loop, and then sets the
+ * Parses the body a part at a time, each as a step of the request queue, and then sets the
  * pairs. Parsed pairs take far more memory than their JSON text, so a long body first waits until
  * enough client memory is free (backpressure).
  */
@@ -218,7 +218,7 @@ function readAndSet(exchange: Exchange, reader: PairReader, tags: Buffer | null)
   try {
     if (!reader.read()) {
       const { context, room } = exchange
-      const readOn = (): void => context.clock.soon(() => readAndSet(exchange, reader, tags))
+      const readOn = (): void => context.clock.queue.add(() => readAndSet(exchange, reader, tags))
       if (room.account.isClosed) throw clientGone()
       if (room.isTaken) readOn()
       else room.wait(reader.unreadPairBytes, (error) => (error === null ? readOn() : exchange.fail(error)))
