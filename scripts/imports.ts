@@ -15,7 +15,8 @@ const ALLOWED: Readonly<Record<string, string>> = {
   server:
     'node protocols commands connections requests observability cache replication persistence membership discovery store transport access config model lib',
   node: 'cache replication membership discovery store placement transport model generated lib',
-  protocols: 'commands connections requests observability cache access scripting model lib npm:@grpc npm:negotiator',
+  protocols:
+    'commands connections requests observability cache collections access scripting model lib npm:@grpc npm:negotiator',
   commands: 'connections requests observability cache collections access scripting rdb model generated lib',
   connections: 'requests observability cache access model lib',
   requests: 'cache collections access model lib',

@@ -9,10 +9,9 @@
 import { type Bytes, NO_BYTES } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
 import { TimeSlice } from '../lib/time-slice.ts'
-import type { Entry } from '../model/entry.ts'
 import { type CacheError, type Done, mapDone } from '../model/errors.ts'
 import type { HybridClock } from '../model/hybrid-clock.ts'
-import { BELOW_DATABASE_0, clientKey, DATABASES, PREFIX_BYTES, storedKey } from '../model/stored-key.ts'
+import { BELOW_DATABASE_0, clientKey, DATABASES, storedKey } from '../model/stored-key.ts'
 import { hashTag } from '../model/tags.ts'
 import type { Timing } from '../model/timing.ts'
 import type { Store } from '../store/index.ts'
@@ -26,7 +25,6 @@ import type {
   KeyGroup,
   Limits,
   Scan,
-  ScanPage,
   ScanQuery,
   SetManyResult,
   SetRequest,
@@ -51,11 +49,6 @@ import type { ClusterCommands } from './remote/cluster-commands.ts'
 import type { CursorScan } from './scan/cursor-scan.ts'
 import type { OrderedScan } from './scan/ordered-scan.ts'
 import type { Topology } from './topology/topology.ts'
-
-/** Removes the database prefix from the key of an entry, in place, to get the client's key. */
-function restoreKey(entry: Entry): Entry {
-  return entry.key[entry.keyStart] === 0 ? entry.setKey(entry.key, entry.keyStart + PREFIX_BYTES, entry.keyEnd) : entry
-}
 
 /** One database of the cache, as its clients see it. */
 export class Database implements Cache {
@@ -218,18 +211,14 @@ export class Database implements Cache {
     else executeMany(this, this.#clock, operations, ignore, (_error, failures) => finish(failures))
   }
 
-  scan({ prefix, suffix, after, values }: ScanQuery): Scan {
+  scan(query: ScanQuery): Scan {
+    const { prefix, after } = query
     const wholeDatabase = prefix.length === 0 && this.database === 0
-    const scan = this.#orderedScan.scan({
+    return this.#orderedScan.scan({
+      ...query,
       prefix: wholeDatabase ? prefix : this.#bytes(prefix),
-      suffix,
       after: after === null ? (wholeDatabase ? BELOW_DATABASE_0 : null) : this.#bytes(after),
-      values,
     })
-    return {
-      next: (done) => scan.next(mapDone(done, restoreKeys)),
-      close: () => scan.close(),
-    }
   }
 
   scanSlots(cursor: number, count: number, done: Done<SlotPage>): void {
@@ -294,8 +283,8 @@ export class Database implements Cache {
   }
 }
 
-function restoreKeys<Page extends ScanPage | SlotPage>(page: Page): Page {
-  for (const entry of page.entries) restoreKey(entry)
+function restoreKeys(page: SlotPage): SlotPage {
+  for (const entry of page.entries) entry.useClientKey()
   return page
 }
 

@@ -7,6 +7,7 @@ import { copyBytes } from '../lib/bytes.ts'
 import { garbage } from '../lib/garbage.ts'
 import { Item } from './item.ts'
 import type { EventBits } from './key-event.ts'
+import { PREFIX_BYTES } from './stored-key.ts'
 
 export { isCollection, ValueKind } from './item.ts'
 
@@ -61,6 +62,11 @@ export class Entry extends Item {
     copy.event = this.event
     copy.origin = this.origin
     return copy.setVersion(this.ms, this.counter, this.writer)
+  }
+
+  /** Removes the database prefix from the stored key, which leaves the key that clients see. */
+  useClientKey(): void {
+    if (this.key[this.keyStart] === 0) this.keyStart += PREFIX_BYTES
   }
 
   /** Whether the entry counts as expired because one of its tags was invalidated. */

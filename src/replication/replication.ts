@@ -344,7 +344,15 @@ export class Replication {
     this.#localReplicas.refresh(slot)
   }
 
-  /** The absent members for whose data some slots wait. */
+  slotPerStream(): readonly number[] | null {
+    return this.#streams.slotPerStream()
+  }
+
+  get copyVersion(): number {
+    return this.#table.copyVersion
+  }
+
+  /** The members for whose data some slots wait. */
   get awaitedMembers(): readonly string[] {
     return this.#failover.awaited
   }

@@ -26,7 +26,7 @@ export function scanWithRoom(
     const read = (): void =>
       scan.next((error, page) => {
         if (error === null) mayBeLarge = query.values
-        const pageBytes = query.values ? (page?.entries.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0) : 0
+        const pageBytes = query.values ? (page?.bytes ?? 0) : 0
         room.release(heldBytes() + pageBytes)
         if (error === null) done(null, page)
         else done(error, null)

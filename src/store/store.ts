@@ -147,6 +147,8 @@ export interface SearchQuery {
   readonly suffix: Bytes
   /** Only keys above this one in byte order. `null`: all. */
   readonly after: Bytes | null
+  /** How many keys the caller wants. It only helps to choose the cheaper index. */
+  readonly limit?: number | undefined
 }
 
 /**

@@ -24,7 +24,7 @@ test('the first search returns all keys, and a member that restarts later has it
   const next = (): void =>
     scan.next((error, page) => {
       assert.is(error, null)
-      found += page?.entries.length ?? 0
+      found += [...(page?.entries ?? [])].length
       isDone = page?.done === true
       if (!isDone) next()
     })

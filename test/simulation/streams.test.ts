@@ -88,6 +88,16 @@ test('a read of large streams in several slots delivers each entry once', async 
   for (const key of keys) assert.match(await say(`XPENDING ${key} g - + 9`), /^\*2 .* :1 .* :1$/)
 })
 
+test('a read that names a stream twice, beside one of another slot, gets its entries in order', async () => {
+  const say = await scene.connect('jackdaw-0')
+  for (const key of ['a', 'b', 'c']) {
+    for (const id of [1, 2]) await say(`XADD twice-${key} ${id} field value`)
+    await say(`XGROUP CREATE twice-${key} g 0`)
+  }
+  const reply = await say(`XREADGROUP GROUP g c COUNT 1 STREAMS ${'twice-a twice-b twice-c '.repeat(2)}> > > > > >`)
+  assert.is(reply.match(/\d(?=-0)/g)?.join(''), '111222')
+})
+
 test('an entry wakes one waiting consumer of each group, and waiting writes nothing', async () => {
   const say = await scene.connect('jackdaw-0')
   for (const group of ['g', 'h']) await say(`XGROUP CREATE s ${group} 0 MKSTREAM`)

@@ -1,8 +1,8 @@
-import { RoundRobinQueue } from '../../src/lib/request-queue.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Background } from '../../src/lib/background.ts'
 import type { Clock, Timer } from '../../src/lib/clock.ts'
+import { RoundRobinQueue } from '../../src/lib/request-queue.ts'
 import { Maintenance } from '../../src/store/index.ts'
 
 const test = suite('maintenance')

@@ -281,12 +281,14 @@ export class FakeCache implements Cache {
           }
           if (startsEmpty) {
             startsEmpty = false
-            done(null, { entries: [], done: false })
+            done(null, { entries: [], bytes: 0, done: false })
             return
           }
           const from = page++ * this.pageSize
+          const found = entries.slice(from, from + this.pageSize)
           const answer: ScanPage = {
-            entries: entries.slice(from, from + this.pageSize),
+            entries: found,
+            bytes: found.reduce((sum, { bytes }) => sum + bytes, 0),
             done: from + this.pageSize >= entries.length,
           }
           if (answer.done) end()

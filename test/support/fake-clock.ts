@@ -3,8 +3,9 @@
  * the clock of one machine: its wall clock may be wrong or jump, and the machine can be suspended,
  * after which it receives all input at once.
  */
-import { RoundRobinQueue } from '../../src/lib/request-queue.ts'
+
 import type { Clock, Timer } from '../../src/lib/clock.ts'
+import { RoundRobinQueue } from '../../src/lib/request-queue.ts'
 
 interface Due {
   readonly at: number

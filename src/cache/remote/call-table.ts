@@ -28,9 +28,8 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import { DATABASES } from '../../model/stored-key.ts'
 import type { TagRule } from '../../model/tags.ts'
 import type { Stamp } from '../../model/version.ts'
-import type { ScanQuery } from '../cache.ts'
-import { IMAGE_PIECE_BYTES, MAX_IMAGE_PAGE_BYTES } from '../options.ts'
-import { call, decodeEntries, type Reply, reply } from './call-parts.ts'
+import { IMAGE_PIECE_BYTES, MAX_IMAGE_PAGE_BYTES, MAX_PART_ENTRIES } from '../options.ts'
+import { call, type Reply, reply } from './call-parts.ts'
 import type { Call } from './member-calls.ts'
 
 /**
@@ -64,37 +63,51 @@ function fanOut<Query, Message extends { readonly primaryVersion: number }, Resp
 const checkedDatabase = (database: number): number => atMost(database, DATABASES - 1, 'a database')
 
 /** The query for one member's part of a page of an ordered scan. */
-export interface PartQuery extends ScanQuery {
+export interface PartQuery {
+  readonly prefix: Buffer
+  readonly suffix: Buffer
+  readonly after: Buffer | null
+  readonly values: boolean
+  /** The most entries of the part. */
+  readonly limit: number
   /** If true, the part ends before the entry that would take it over `MAX_FIRST_PART_BYTES`. */
   readonly isSmall: boolean
   /** A random number that is the same for all pages of a scan. */
   readonly scanId: number
 }
 
-const scanPart: Codec<{ readonly scannedTo: Buffer | null; readonly entries: readonly Entry[] } | null> = {
+/** One member's part of a page of an ordered scan. */
+export interface ScanPart {
+  /** Encoded entries without their tags, in the order of their keys. */
+  readonly entries: Buffer
+  /** The last key that the member has examined, or `null` if it has no more keys. */
+  readonly scannedTo: Buffer | null
+}
+
+const scanPart: Codec<ScanPart | null> = {
   encode: (part) => {
     const message = { hasPart: part !== null, scannedTo: part?.scannedTo ?? undefined, entries: NO_BYTES }
-    const write = (writer: ByteWriter): void => {
-      for (const entry of part?.entries ?? []) encodeEntry(writer, entry, true, false)
-    }
-    return encodeWithBulk(proto.ScanResponse, message, [write])
+    return encodeWithBulk(proto.ScanResponse, message, [(writer) => writer.raw(part?.entries ?? NO_BYTES)])
   },
   decode: (bytes) => {
     const { hasPart, scannedTo = null, entries } = decode(proto.ScanResponse, bytes)
-    return hasPart ? { scannedTo, entries: decodeEntries(entries) } : null
+    return hasPart ? { entries, scannedTo } : null
   },
 }
 
 export const SCAN = fanOut(
   CallKind.SCAN,
   proto.ScanRequest,
-  ({ prefix, suffix, after, ...rest }: PartQuery) => ({
-    ...rest,
-    prefix: Buffer.from(prefix),
-    suffix: Buffer.from(suffix),
-    after: after === null ? undefined : Buffer.from(after),
+  (query: PartQuery) => ({ ...query, after: query.after ?? undefined }),
+  ({ prefix, suffix, after = null, values, limit, isSmall, scanId }) => ({
+    prefix,
+    suffix,
+    after,
+    values,
+    limit: Math.min(limit || MAX_PART_ENTRIES, MAX_PART_ENTRIES),
+    isSmall,
+    scanId,
   }),
-  ({ prefix, suffix, after = null, values, isSmall, scanId }) => ({ prefix, suffix, after, values, isSmall, scanId }),
   scanPart,
 )
 

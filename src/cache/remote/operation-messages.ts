@@ -263,7 +263,7 @@ export function readOperation(reader: ByteReader, operation: Operation): Operati
   if ((present & HAS_ARGUMENT) !== 0) setArgument(operation, reader.u32())
   if ((present & HAS_COMPARED) !== 0) operation.comparedBytes = reader.u32()
   if ((present & HAS_FIRST_SENT) !== 0) operation.firstSentMs = reader.u48()
-  if ((present & HAS_MAX_STALE) !== 0) reader.u32()
+  if ((present & HAS_MAX_STALE) !== 0) operation.maxStaleMs = reader.u32()
   if ((present & HAS_ACK) !== 0) operation.ack = reader.u8() === AckMode.All ? AckMode.All : AckMode.Replica
   if ((present & HAS_TAGS) !== 0) decodeTags(reader, operation)
   const keyBytes = reader.u32()

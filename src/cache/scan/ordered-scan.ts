@@ -2,142 +2,164 @@
  * Ordered scan: a scan over the whole cluster in byte order of keys.
  *
  * Every member returns its next keys above the last returned one, for the slots that it is primary
- * of. The page ends at the lowest key at which one of these parts ends, so that no key is missing.
- * The keys of all members are distributed alike, so hardly any are read twice. The last key is the
- * only state between two pages. Keys are therefore returned exactly once, even if slots move.
+ * of. `merged-page.ts` joins these parts. The keys of all members are distributed alike, so hardly
+ * any are read twice. If the scan accepts stale data, and this member has a fresh copy of every
+ * slot, the page has only this member's part, for all slots.
+ *
+ * The last key is the only state between two pages. Keys are therefore returned exactly once, even
+ * if slots move, or if one page comes from the copies and the next from the primaries.
  *
  * A member finds its keys in its search index. Until that is built, it uses `selections.ts`.
+ * Building a part and reading a page are steps of the request queue.
  */
 
-import { compareBytes, NO_BYTES } from '../../lib/bytes.ts'
-import type { Entry } from '../../model/entry.ts'
+import { ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
+import { garbage } from '../../lib/garbage.ts'
+import { encodeEntry, keyEndAt, keyStartAt } from '../../model/entry-codec.ts'
+import type { Done } from '../../model/errors.ts'
 import { INDEX_STEPS, type Store } from '../../store/index.ts'
-import type { Scan, ScanQuery } from '../cache.ts'
+import type { Scan, ScanPage, ScanQuery } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { MAX_FIRST_PART_BYTES, MAX_PART_BYTES, MAX_PART_ENTRIES, PART_WAIT_MS, SEARCH_STEPS } from '../options.ts'
-import { type PartQuery, SCAN } from '../remote/call-table.ts'
+import { type PartQuery, SCAN, type ScanPart } from '../remote/call-table.ts'
 import type { FanOut, Question } from '../remote/fan-out.ts'
-import { Selections } from './selections.ts'
+import type { ReplicaReads } from '../replica-reads.ts'
+import { MergedPage } from './merged-page.ts'
+import { type Scope, Selections } from './selections.ts'
 
-/**
- * One member's part of a page: its next entries, and the last key that it examined. `scannedTo` is
- * `null` if the member has no more keys.
- */
-interface PartialPage {
-  readonly entries: readonly Entry[]
-  readonly scannedTo: Buffer | null
-}
+/** The page of a scan for which a member needs more time. */
+const EMPTY_PAGE: ScanPage = { entries: [], bytes: 0, done: false }
+
+type Reads = Pick<ReplicaReads, 'lastWrittenMs' | 'mayReadAllHere'>
 
 export class OrderedScan {
   readonly #context: Context
   readonly #fanOut: FanOut
+  readonly #reads: Reads
   readonly #selections: Selections
-  /**
-   * Asks each member for its part of a page. A member responds `null` if it needs more time.
-   */
-  readonly #question: Question<PartQuery, PartialPage | null>
+  /** Asks each member for its part of a page. A member responds `null` if it needs more time. */
+  readonly #question: Question<PartQuery, ScanPart | null>
+  readonly #writer = new ByteWriter()
 
-  constructor(context: Context, fanOut: FanOut) {
+  constructor(context: Context, fanOut: FanOut, reads: Reads) {
     this.#context = context
     this.#fanOut = fanOut
+    this.#reads = reads
     this.#selections = new Selections(context)
     this.#question = fanOut.serve(SCAN, (query, done) => this.#respond(query, done))
   }
 
-  scan({ prefix, suffix, after, values }: ScanQuery): Scan {
+  /** `query` has stored keys. The pages have the keys that clients see. */
+  scan({ prefix, suffix, after, values, limit = MAX_PART_ENTRIES, maxStaleMs = 0 }: ScanQuery): Scan {
+    const { clock, random } = this.#context
+    const { lastWrittenMs } = this.#reads
     let query: PartQuery = {
       prefix: Buffer.from(prefix),
       suffix: Buffer.from(suffix),
       after: after === null ? null : Buffer.from(after),
       values,
+      // One more key tells the caller whether it has reached the end.
+      limit: Math.min(limit + 1, MAX_PART_ENTRIES),
       isSmall: values,
-      scanId: Math.floor(this.#context.random.next() * 2 ** 32),
+      scanId: Math.floor(random.next() * 2 ** 32),
     }
     let isClosed = false
-    const next: Scan['next'] = (done) => {
-      this.#fanOut.ask(this.#question, query, (error, parts) => {
-        if (isClosed) return
-        if (error !== null) {
-          done(error, null)
-          return
-        }
-        const pages = parts.flatMap(({ response }) => response ?? [])
-        if (pages.length < parts.length) {
-          next(done)
-          return
-        }
-        const { entries, scannedTo } = merge(pages)
-        const wasSmall = query.isSmall
-        query = { ...query, after: scannedTo, isSmall: false }
-        if (entries.length === 0 && scannedTo !== null && !wasSmall) next(done)
-        else done(null, { entries, done: scannedTo === null })
-      })
+    const deliver = (parts: readonly (ScanPart | null)[], done: Done<ScanPage>): void => {
+      if (isClosed) return
+      if (!parts.every((part) => part !== null)) {
+        done(null, EMPTY_PAGE)
+        return
+      }
+      const page = new MergedPage(parts)
+      // A caller that needs a further page may be skipping most keys, so the pages grow.
+      query = { ...query, after: page.scannedTo, limit: Math.min(2 * query.limit, MAX_PART_ENTRIES), isSmall: false }
+      done(null, page)
     }
+    const askPrimaries = (done: Done<ScanPage>): void =>
+      this.#fanOut.ask(
+        this.#question,
+        query,
+        (error, responses) => {
+          if (isClosed) return
+          if (error !== null) done(error, null)
+          else {
+            const parts = responses.map(({ response }) => response)
+            clock.queue.add(() => deliver(parts, done))
+          }
+        },
+        () => !isClosed,
+      )
+    const next: Scan['next'] = (done) =>
+      clock.queue.add(() => {
+        if (isClosed) return
+        if (!this.#reads.mayReadAllHere(maxStaleMs, lastWrittenMs)) {
+          askPrimaries(done)
+          return
+        }
+        const part = this.#work(query, 'copies')
+        if (part === 'busy') clock.after(PART_WAIT_MS, () => deliver([null], done))
+        else deliver([part], done)
+      })
     const close = (): void => {
       isClosed = true
     }
     return { next, close }
   }
 
-  /**
-   * Builds this member's part of a page. The work is deferred to a later event-loop turn, because a
-   * scan that finds few keys can take long.
-   */
-  #respond(query: PartQuery, done: (page: PartialPage | null) => void): void {
-    const { clock, forwardTimeoutMs, hybrid, store } = this.#context
+  /** Builds the part for this member's primary slots, or gives up after `PART_WAIT_MS`. */
+  #respond(query: PartQuery, done: (part: ScanPart | null) => void): void {
+    const { clock, forwardTimeoutMs } = this.#context
     const waitMs = Math.min(PART_WAIT_MS, forwardTimeoutMs / 2)
     const untilMs = clock.now() + waitMs
-    const select = (): void => {
-      const selection = this.#selections.of(query)
-      if (selection === null) clock.after(waitMs, () => done(null))
-      else if (selection.advance(hybrid.physicalMs())) done(this.#page(selection, query))
-      else if (clock.now() < untilMs) clock.queue.add(select)
-      else done(null)
+    const step = (): void => {
+      const part = this.#work(query, 'primaries')
+      if (part === 'busy') clock.after(waitMs, () => done(null))
+      else if (part === null && clock.now() < untilMs) clock.queue.add(step)
+      else done(part)
     }
-    clock.queue.add(() => {
-      // Each page helps to build the index, but not at the expense of its own pass.
-      const steps = this.#selections.isPassRunning(query) ? 1 : INDEX_STEPS
-      if (store.prepareSearch(query, hybrid.physicalMs(), steps)) done(this.#page(store, query))
-      else select()
-    })
+    clock.queue.add(step)
   }
 
-  /** Returns this member's part of a page: the next matching entries in its primary slots. */
-  #page(source: Pick<Store, 'search'>, { prefix, suffix, after, values, isSmall }: PartQuery): PartialPage {
-    const entries: Entry[] = []
+  /**
+   * Does one step of work for a part. Without an index, returns `null` if more steps are needed,
+   * and `busy` if the passes of other scans must end first.
+   */
+  #work(query: PartQuery, scope: Scope): ScanPart | null | 'busy' {
+    const { hybrid, store } = this.#context
+    // Each page helps to build the index, but not at the expense of its own pass.
+    const steps = this.#selections.isPassRunning(query, scope) ? 1 : INDEX_STEPS
+    if (store.prepareSearch(query, hybrid.physicalMs(), steps)) return this.#part(store, query, scope)
+    const selection = this.#selections.of(query, scope)
+    if (selection === null) return 'busy'
+    return selection.advance(hybrid.physicalMs()) ? this.#part(selection, query, scope) : null
+  }
+
+  /** Encodes the next matching entries. */
+  #part(source: Pick<Store, 'search'>, query: PartQuery, scope: Scope): ScanPart {
+    const { hybrid, ownership } = this.#context
+    const { after, values, limit, isSmall } = query
+    const writer = this.#writer
     const maxBytes = isSmall ? MAX_FIRST_PART_BYTES : Number.POSITIVE_INFINITY
+    let count = 0
     let bytes = 0
-    const scannedTo = source.search(
-      { prefix, suffix, after },
-      this.#context.hybrid.physicalMs(),
-      SEARCH_STEPS,
-      (found, slot) => {
-        if (!this.#context.ownership.isPrimary(slot)) return true
-        bytes += found.bytes
-        if (bytes > maxBytes) return false
-        entries.push(found.copy(values))
-        return entries.length < MAX_PART_ENTRIES && bytes < MAX_PART_BYTES
-      },
-    )
+    let lastAt = 0
+    writer.reset()
+    const scannedTo = source.search(query, hybrid.physicalMs(), SEARCH_STEPS, (found, slot) => {
+      if (scope === 'primaries' && !ownership.isPrimary(slot)) return true
+      bytes += found.bytes
+      if (bytes > maxBytes) return false
+      lastAt = writer.length
+      encodeEntry(writer, found, values, false)
+      return ++count < limit && writer.length < MAX_PART_BYTES
+    })
+    const { length } = writer
+    garbage.report(length)
+    // A large value is not copied again, and its memory does not stay with the writer.
+    const entries = length > 2 * MAX_PART_BYTES ? writer.detach().subarray(0, length) : writer.toBuffer()
     if (bytes <= maxBytes) return { entries, scannedTo }
     // The search stopped at an entry that was left out, so the next page must begin before it.
-    return { entries, scannedTo: entries.at(-1)?.keyBytes() ?? Buffer.from(after ?? NO_BYTES) }
+    if (count === 0) return { entries, scannedTo: after ?? NO_BYTES }
+    const keyStart = keyStartAt(entries, lastAt, length)
+    return { entries, scannedTo: entries.subarray(keyStart, keyEndAt(entries, keyStart)) }
   }
-}
-
-/**
- * Merges the members' parts of a page in key order. The page ends at the lowest key at which any
- * member stopped, because that member may have more keys after it.
- */
-function merge(parts: readonly PartialPage[]): PartialPage {
-  const ends = parts.flatMap((part) => part.scannedTo ?? [])
-  const scannedTo = ends.sort(Buffer.compare)[0] ?? null
-  const entries = parts
-    .flatMap((part) => part.entries)
-    .filter(
-      ({ key, keyStart, keyEnd }) =>
-        scannedTo === null || compareBytes(key, keyStart, keyEnd, scannedTo, 0, scannedTo.length) <= 0,
-    )
-    .sort((a, b) => compareBytes(a.key, a.keyStart, a.keyEnd, b.key, b.keyStart, b.keyEnd))
-  return { entries, scannedTo }
 }

@@ -1,11 +1,11 @@
 /**
  * Selections: serve ordered scans while this member has no search index.
  *
- * One pass over the primary slots selects the lowest matching keys of a scan, enough for many
+ * One pass over the slots selects the lowest matching keys of a scan, enough for many
  * pages. A page reads the current entries of these keys. When they are used up, the next pass
  * begins. A pass advances only while its scan asks for a page, so an abandoned scan costs nothing.
  *
- * A selection belongs to one scan and one set of primary slots. It is never older than its scan, so
+ * A selection belongs to one scan and one state of the slots. It is never older than its scan, so
  * it has every key that exists during the whole scan.
  */
 import { compareBytes } from '../../lib/bytes.ts'
@@ -23,6 +23,9 @@ import type { PartQuery } from '../remote/call-table.ts'
  */
 const UNSORTED_KEYS = 1024
 
+/** The slots that a part covers: this member's primary slots, or its copies of all slots. */
+export type Scope = 'primaries' | 'copies'
+
 export class Selections {
   readonly #context: Context
   readonly #kept = new Map<string, Selection>()
@@ -38,19 +41,20 @@ export class Selections {
   }
 
   /** Returns the selection for this page of a scan, or `null` if too many passes are running. */
-  of(query: PartQuery): Selection | null {
-    const id = idOf(query)
+  of(query: PartQuery, scope: Scope): Selection | null {
+    const id = idOf(query, scope)
     let selection = this.#kept.get(id)
     if (selection === undefined && !this.#makeRoom()) return null
-    if (selection === undefined || !selection.covers(query.after)) selection = new Selection(this.#context, query)
+    if (selection === undefined || !selection.covers(query.after))
+      selection = new Selection(this.#context, query, scope)
     selection.usedMs = this.#context.clock.now()
     this.#kept.set(id, selection)
     this.#sweepLater()
     return selection
   }
 
-  isPassRunning(query: PartQuery): boolean {
-    return this.#kept.size > 0 && this.#kept.get(idOf(query))?.isComplete === false
+  isPassRunning(query: PartQuery, scope: Scope): boolean {
+    return this.#kept.size > 0 && this.#kept.get(idOf(query, scope))?.isComplete === false
   }
 
   /** A running pass is never dropped for another one, because then none of them might finish. */
@@ -61,8 +65,8 @@ export class Selections {
   }
 }
 
-function idOf({ scanId, prefix, suffix }: PartQuery): string {
-  return `${scanId} ${prefix.join()} ${suffix.join()}`
+function idOf({ scanId, prefix, suffix }: PartQuery, scope: Scope): string {
+  return `${scanId} ${scope} ${prefix.join()} ${suffix.join()}`
 }
 
 /** The matching keys above `#after` and up to `#last`. `null` means that there is no such bound. */
@@ -70,7 +74,8 @@ class Selection implements Pick<Store, 'search'> {
   usedMs = 0
   isComplete = false
   readonly #context: Context
-  readonly #primaryVersion: number
+  readonly #scope: Scope
+  readonly #version: number
   readonly #pass: SearchPass
   readonly #after: Buffer | null
   #last: Buffer | null = null
@@ -79,18 +84,23 @@ class Selection implements Pick<Store, 'search'> {
   #bytes = 0
   #unsorted = 0
 
-  constructor(context: Context, { prefix, suffix, after }: PartQuery) {
+  constructor(context: Context, { prefix, suffix, after }: PartQuery, scope: Scope) {
     const { ownership, store } = context
     this.#context = context
-    this.#primaryVersion = ownership.primaryVersion
-    this.#after = after === null ? null : Buffer.from(after)
-    const query = { prefix: Buffer.from(prefix), suffix: Buffer.from(suffix), after: this.#after }
-    this.#pass = store.beginPass(query, (slot) => ownership.isPrimary(slot))
+    this.#scope = scope
+    this.#version = this.#currentVersion
+    this.#after = after
+    this.#pass = store.beginPass({ prefix, suffix, after }, (slot) => scope === 'copies' || ownership.isPrimary(slot))
+  }
+
+  get #currentVersion(): number {
+    const { ownership } = this.#context
+    return this.#scope === 'copies' ? ownership.copyVersion : ownership.primaryVersion
   }
 
   /** Whether the selection has the keys that directly follow `after`. */
   covers(after: PartQuery['after']): boolean {
-    if (this.#primaryVersion !== this.#context.ownership.primaryVersion) return false
+    if (this.#version !== this.#currentVersion) return false
     if (after === null) return this.#after === null
     return (this.#after?.compare(after) ?? 0) <= 0 && (this.#last?.compare(after) ?? 1) > 0
   }

@@ -136,7 +136,13 @@ export class AtomicCommands {
       done(new CacheError('OUTCOME_UNKNOWN', message), null)
       return
     }
-    if (action.kind !== 'atomic' || action.steps === undefined || cache.cluster.alone || slotOfCommand(one) !== null) {
+    if (
+      action.kind !== 'atomic' ||
+      action.steps === undefined ||
+      cache.cluster.alone ||
+      slotOfCommand(one) !== null ||
+      (writes && repeatsKey(one))
+    ) {
       session.order.expect(1)
       this.run(call, done)
       return
@@ -501,4 +507,10 @@ export function decodeResult(result: Buffer, commands: number): Result {
   const status = reader.u8()
   if (status !== 0) return status === KEYS_CHANGED ? KEYS_CHANGED : FAILED
   return Array.from({ length: commands }, () => reader.block())
+}
+
+/** Whether a key occurs twice. Only an atomic unit keeps the order of the operations on it. */
+function repeatsKey(one: UnitCommand): boolean {
+  const keys = storedKeysOf(one)
+  return new Set(keys.map((key) => key.toString('latin1'))).size < keys.length
 }

@@ -160,6 +160,7 @@ export interface SearchRequest {
   readonly limit: number
   readonly cursor: Buffer
   readonly values: boolean
+  readonly max_stale_ms?: number
 }
 
 export interface WatchRequest {

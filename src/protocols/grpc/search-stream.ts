@@ -7,9 +7,11 @@
  * if the call is cancelled or its deadline passes.
  */
 import type { ServerWritableStream } from '@grpc/grpc-js'
-import type { Scan, ScanPage } from '../../cache/cache.ts'
+import type { Scan } from '../../cache/cache.ts'
+import { showAsJson } from '../../collections/index.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
+import type { Entry } from '../../model/entry.ts'
 import { CacheError } from '../../model/errors.ts'
 import type { FaultBarrier } from '../../requests/fault-barrier.ts'
 import type { GrpcCounters } from './grpc-stats.ts'
@@ -66,24 +68,27 @@ export class SearchStream {
     this.#scan.next((error, page) => {
       if (this.#ended) return
       if (error !== null) this.#fail(error)
-      else this.#sendPage(page, 0)
+      else this.#sendPage(page.entries[Symbol.iterator](), page.done)
     })
   }
 
-  /**
-   * Sends the entries of a page, beginning at index `from`. The next page is requested in a later
-   * turn of the event loop, so that other calls are served.
-   */
-  #sendPage(page: ScanPage, from: number): void {
-    for (let i = from; i < page.entries.length; i++) {
-      const entry = page.entries[i]
-      if (entry === undefined) break
+  /** Sends the rest of a page, beginning with `first`, and then requests the following page. */
+  #sendPage(entries: Iterator<Entry>, isLast: boolean, first: IteratorResult<Entry> = entries.next()): void {
+    if (this.#ended) return
+    const { clock } = this.#options
+    for (let next = first; !next.done; next = entries.next()) {
+      const entry = next.value
       if (this.#count === this.#limit) {
         this.#finish(this.#lastKey)
         return
       }
+      const refusal = this.#call.request.values ? showAsJson(entry) : null
+      if (refusal !== null) {
+        this.#fail(refusal)
+        return
+      }
       if (this.#bytes > 0 && this.#bytes + entry.bytes > MESSAGE_BYTES) {
-        this.#send(this.#lastKey, () => this.#sendPage(page, i))
+        this.#send(this.#lastKey, () => clock.queue.add(() => this.#sendPage(entries, isLast, next)))
         return
       }
       const message = entryMessage(entry)
@@ -92,8 +97,8 @@ export class SearchStream {
       this.#count++
       this.#lastKey = message.key
     }
-    if (page.done) this.#finish(NO_BYTES)
-    else this.#options.clock.soon(() => this.#next())
+    if (isLast) this.#finish(NO_BYTES)
+    else clock.soon(() => this.#next())
   }
 
   /**

@@ -493,11 +493,11 @@ export class TextSession implements FlowConnection, Requester {
    */
   #writePage(page: ScanPage): void {
     for (const { key, keyStart, keyEnd } of page.entries) {
+      this.#listed++
       appendEscaped(this.#out, key, keyStart, keyEnd)
       this.#out.u8(LINE_FEED)
       if (this.#out.length >= WRITE_BYTES) this.#flush()
     }
-    this.#listed += page.entries.length
     if (page.done) {
       this.#scan = null
       if (this.#listed === 0) this.#out.raw(NO_KEYS)

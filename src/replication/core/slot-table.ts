@@ -132,6 +132,8 @@ export class SlotTable {
   readonly #failedOverMs = new Float64Array(SLOT_COUNT).fill(Number.NEGATIVE_INFINITY)
   /** Increases whenever this member learns that a slot has changed its owner. */
   ownerVersion = 0
+  /** Increases whenever the term, the role, the state or the stream of any copy changes. */
+  copyVersion = 0
 
   readonly #partition: 'serve' | 'refuse'
 
@@ -400,6 +402,7 @@ export class SlotTable {
   }
 
   #setCopy(slot: number, term: Term | null, isComplete: boolean): void {
+    this.copyVersion++
     this.#hasCopy[slot] = 1
     this.#copyTerms[slot] = term
     this.completeCopies.setRange(slot, slot + 1, isComplete)
@@ -458,6 +461,7 @@ export class SlotTable {
 
   /** Recomputes whether the slot is in sync, after a change of its term, role or copy. */
   #updateInSync(slot: number): void {
+    this.copyVersion++
     const term = this.term(slot)
     if (term !== null && (this.#roles[slot] === Role.Primary || sameTerm(this.#inSyncTerm[slot] ?? null, term)))
       this.#inSync.add(slot)

@@ -6,7 +6,7 @@
  * the slot has a failover. The copy then keeps the replication position that it has reached.
  */
 import { SLOT_COUNT } from '../../model/slot.ts'
-import { sameNumberUntil, sameUntil } from '../../model/slot-ranges.ts'
+import { forEachRange, type RangeEnd, sameNumberUntil, sameUntil } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'
@@ -40,6 +40,8 @@ export class SlotStreams {
    * as the last contact with the new primary.
    */
   readonly #transferredMs = new Float64Array(SLOT_COUNT)
+  /** The last result of `slotPerStream`, and the `copyVersion` for which it holds. */
+  #slotPerStream: { readonly version: number; readonly slots: readonly number[] | null } | null = null
 
   constructor(context: OldCopyContext) {
     this.old = new OldCopies(context, this)
@@ -96,6 +98,7 @@ export class SlotStreams {
     // the position would be inferred from the newest entry that the same stream delivered for any
     // slot, and the copy would seem more current than it is.
     this.#context.table.changedCopies.add(slot)
+    this.#context.table.copyVersion++
   }
 
   /** The copy that this member offers in a failover: its old copy, or else its current one. */
@@ -136,6 +139,22 @@ export class SlotStreams {
     const stream = this.last(slot)
     const term = this.#context.table.term(slot)
     return stream !== null && stream.peer.name === term?.name && this.covers(slot, stream, term) ? stream : null
+  }
+
+  /**
+   * Returns one slot of each stream that updates this member, or `null` unless this member is
+   * primary or in-sync replica of every slot. O(slots) after a change, and otherwise O(1).
+   */
+  slotPerStream(): readonly number[] | null {
+    const { copyVersion, inSyncSlots, migrating, primarySlots } = this.#context.table
+    if (inSyncSlots < SLOT_COUNT || migrating > 0) return null
+    if (this.#slotPerStream?.version !== copyVersion) {
+      const slots = new Map<ReplicationReceiver | null, number>()
+      const endOf: RangeEnd = (from, to) => this.rangeEnd(from, to)
+      forEachRange(SlotSet.all().removeAll(primarySlots), endOf, (slot) => slots.set(this.of(slot), slot))
+      this.#slotPerStream = { version: copyVersion, slots: slots.has(null) ? null : [...slots.values()] }
+    }
+    return this.#slotPerStream.slots
   }
 
   /**

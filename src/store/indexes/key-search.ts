@@ -32,7 +32,7 @@ const MAX_SELECTED = 32_768
 const KEPT = 128
 /**
  * The number of keys per page of results that a search assumes when it estimates which index is
- * cheaper.
+ * cheaper, unless the query has a lower limit.
  */
 const PAGE = 100
 
@@ -77,7 +77,7 @@ export class KeySearch {
 
   /** Implements `Store.search`. Examines at least one entry, so that every call makes progress. */
   search(query: SearchQuery, nowMs: number, maxSteps: number, visit: Visit): Buffer | null {
-    const { prefix, suffix } = query
+    const { prefix, suffix, limit = PAGE } = query
     const { forward, backward } = this.#indexes.search
     assert(forward !== null, 'a search began before its index was complete')
     if (suffix.length === 0 || backward === null) return this.#descend(forward, query, nowMs, maxSteps, visit)
@@ -85,7 +85,7 @@ export class KeySearch {
     if (withSuffix === 0) return null
     // Estimate how many keys a scan in key order must read to fill one page of results, assuming
     // that the keys with the suffix are spread evenly.
-    const walked = Math.min(forward.estimate(prefix), (PAGE * this.#indexes.entries) / withSuffix)
+    const walked = Math.min(forward.estimate(prefix), (Math.min(limit, PAGE) * this.#indexes.entries) / withSuffix)
     if (withSuffix <= MAX_SELECTED && withSuffix <= walked) return this.#select(backward, query, nowMs, maxSteps, visit)
     return this.#descend(forward, query, nowMs, maxSteps, visit)
   }
@@ -100,9 +100,7 @@ export class KeySearch {
     if (resumes && !startsWith(after, 0, after.length, prefix)) return null
     const from = resumes ? Buffer.concat([after, Buffer.alloc(1)]) : prefix
     const passes = (address: number): boolean =>
-      this.#indexes.isVisible(address, nowMs) &&
-      records.keyEndsWith(address, suffix) &&
-      records.keyBeginsWith(address, prefix)
+      (suffix.length === 0 || records.keyEndsWith(address, suffix)) && this.#indexes.isVisible(address, nowMs)
     const stoppedAt = forward.scan(prefix, from, maxSteps, suffix.length > 0, passes, (address) =>
       this.#show(address, visit),
     )

@@ -151,7 +151,7 @@ export class SortedIndex {
     let looksLeft = maxLooks
     for (let at = begin; ; at = directory.next(at)) {
       const count = directory.counts[at] as number
-      if (few && at !== begin && count < looksLeft && (directory.sorted[at] as number) < count) {
+      if (few && at !== begin && at !== end && count < looksLeft && (directory.sorted[at] as number) < count) {
         for (const address of leaves.matchingInOrder(at, passes)) if (!visit(address)) return address
         looksLeft -= count
       } else {
@@ -163,6 +163,8 @@ export class SortedIndex {
           place++
         ) {
           const address = leaves.reference(at, place)
+          // Only the last leaf can have keys behind the prefix.
+          if (at === end && !this.#comparator.begins(address, prefix)) return 0
           looksLeft--
           if ((passes(address) && !visit(address)) || looksLeft <= 0) return address
         }

@@ -163,6 +163,7 @@ const scans: fc.Arbitrary<PartQuery> = fc.record(
     suffix: bytes,
     after: fc.option(bytes),
     values: fc.boolean(),
+    limit: fc.integer({ min: 1, max: 512 }),
     isSmall: fc.boolean(),
     scanId: fc.nat(),
   },
@@ -307,18 +308,13 @@ test('an error keeps its message, and an unknown code becomes INTERNAL', () => {
   assert.equal(codeAndMessage(readError(new ByteReader(unknown))), { code: 'INTERNAL', message: 'x' })
 })
 
-test('a page is decoded as it was encoded, with or without values, and its entries own their bytes', () => {
-  const entries = [held('a', 'one'), held('b', ''), held('\xff\x00', 'three')].map((each) => fill(new Entry(), each))
+test('a part of a page is decoded as it was encoded, and owns its bytes', () => {
   for (const scannedTo of [null, Buffer.from('b'), Buffer.alloc(0)]) {
-    for (const values of [true, false]) {
-      const body = SCAN.response.encode({ entries: entries.map((entry) => entry.copy(values)), scannedTo })
-      const page = SCAN.response.decode(body)
-      assert.ok(page !== null && page !== 'refused' && !(page instanceof CacheError))
-      body.fill(0)
-      assert.equal(page.scannedTo, scannedTo)
-      const wanted = entries.map(read).map((each) => (values ? each : { ...each, value: '' }))
-      assert.equal(page.entries.map(read), wanted)
-    }
+    const part = { entries: Buffer.from('encoded entries'), scannedTo }
+    const body = SCAN.response.encode(part)
+    const decoded = SCAN.response.decode(body)
+    body.fill(0)
+    assert.equal(decoded, part)
   }
 })
 

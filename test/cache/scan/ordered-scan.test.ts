@@ -4,14 +4,15 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Scan, ScanQuery } from '../../../src/cache/cache.ts'
+import type { Scan, ScanPage, ScanQuery } from '../../../src/cache/cache.ts'
 import { MAX_SELECTIONS, SELECTED_BYTES } from '../../../src/cache/options.ts'
 import { SCAN } from '../../../src/cache/remote/call-table.ts'
 import { FanOut } from '../../../src/cache/remote/fan-out.ts'
 import { OrderedScan } from '../../../src/cache/scan/ordered-scan.ts'
 import { NO_BYTES } from '../../../src/lib/bytes.ts'
 import { type Random, SeededRandom } from '../../../src/lib/random.ts'
-import type { Entry } from '../../../src/model/entry.ts'
+import { Entry } from '../../../src/model/entry.ts'
+import type { CacheError } from '../../../src/model/errors.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
 import type { Store } from '../../../src/store/index.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
@@ -22,6 +23,7 @@ const test = suite('ordered scan')
 const TIMEOUT_MS = 5000
 const NAMES = ['a', 'b', 'c']
 const ALL: ScanQuery = { prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: true }
+const NO_COPIES = { lastWrittenMs: 0, mayReadAllHere: () => false }
 
 class ScanCluster {
   readonly clock = new FakeClock()
@@ -38,7 +40,7 @@ class ScanCluster {
     this.members = NAMES.map((name) => new FakeMember(name, this.network))
     for (const member of this.members) {
       const context = member.context(TIMEOUT_MS)
-      this.scans.set(member.name, new OrderedScan(context, new FanOut(context)))
+      this.scans.set(member.name, new OrderedScan(context, new FanOut(context), NO_COPIES))
     }
     this.settle()
   }
@@ -80,7 +82,10 @@ class ScanCluster {
     let answer: { entries: readonly Entry[]; done: boolean } | string | null = null
     scan.next((error, page) => {
       assert.is(answer, null, 'answered once')
-      answer = error === null ? (page as { entries: readonly Entry[]; done: boolean }) : error.code
+      answer =
+        error === null
+          ? { entries: Array.from(page.entries, (entry) => Object.assign(new Entry(), entry)), done: page.done }
+          : error.code
     })
     this.clock.runUntilTrue(() => answer !== null, limitMs, 'a page', 1)
     return answer as unknown as { entries: readonly Entry[]; done: boolean } | string
@@ -103,6 +108,10 @@ class ScanCluster {
 
 function names(count: number): string[] {
   return Array.from({ length: count }, (_, i) => `key:${String(i).padStart(6, '0')}`)
+}
+
+function untilLastPage(scan: Scan, done: (error: CacheError | null, page: ScanPage | null) => void): void {
+  scan.next((error, page) => (error === null && !page.done ? untilLastPage(scan, done) : done(error, page)))
 }
 
 function assignSlots(slots: Iterable<number>, cluster: ScanCluster, name: string | null): void {
@@ -212,7 +221,7 @@ test('tombstones and expired entries are not returned', () => {
   assert.equal(cluster.scanAll(), ['key:000000', 'key:000002', 'key:000004'])
 })
 
-test('the entries of a page stay valid', () => {
+test('the bytes of a page stay valid', () => {
   const cluster = new ScanCluster()
   for (const key of names(50)) cluster.put(key)
   const page = cluster.next(cluster.scan())
@@ -280,11 +289,11 @@ test('a scan with few matches searches in time slices', () => {
   let searches = 0
   const search: Store['search'] = () => (++searches < 20_000 ? Buffer.from(String(searches).padStart(6, '0')) : null)
   const context = { ...a.context(TIMEOUT_MS), store: { search, prepareSearch: () => true } as unknown as Store }
-  const orderedScan = new OrderedScan(context, new FanOut(context))
+  const orderedScan = new OrderedScan(context, new FanOut(context), NO_COPIES)
   const answers: string[] = []
-  orderedScan
-    .scan({ ...ALL, values: false })
-    .next((error, page) => answers.push(error?.code ?? `${page?.entries.length} entries, done ${page?.done}`))
+  untilLastPage(orderedScan.scan({ ...ALL, values: false }), (error, page) =>
+    answers.push(error?.code ?? `${[...(page?.entries ?? [])].length} entries, done ${page?.done}`),
+  )
   assert.ok(searches <= 1, `${searches} in the first turn`)
   let searchesOfOthersTurn = 0
   cluster.clock.soon(() => {
@@ -313,7 +322,7 @@ test('without an index, scans outlast their time limit, and only a few passes ru
   }
   cluster.clock.soon = (fn) => void cluster.clock.after(20, fn)
   const errors: unknown[] = []
-  for (let i = 0; i <= MAX_SELECTIONS; i++) cluster.scan().next((error, _page) => errors.push(error))
+  for (let i = 0; i <= MAX_SELECTIONS; i++) untilLastPage(cluster.scan(), (error, _page) => errors.push(error))
   cluster.clock.runUntilTrue(() => errors.length > MAX_SELECTIONS, 10 * TIMEOUT_MS, 'all pages')
   assert.equal([...new Set(errors)], [null])
   assert.is(most, MAX_SELECTIONS)
@@ -415,7 +424,7 @@ test('the scan waits while a slot has no primary', () => {
   cluster.settle()
   const scan = cluster.scan()
   const got: string[] = []
-  scan.next((error, page) => got.push(error?.code ?? `${page?.entries.length} entries`))
+  scan.next((error, page) => got.push(error?.code ?? `${[...(page?.entries ?? [])].length} entries`))
   cluster.clock.advance(3000)
   assert.equal(got, [])
   assert.not(
@@ -435,7 +444,7 @@ test('the scan waits while the slot table of a member is missing', () => {
   cluster.network.tables.delete('b')
   for (const member of cluster.members) member.routeVersion++
   const got: string[] = []
-  cluster.scan().next((error, page) => got.push(error?.code ?? `${page?.entries.length} entries`))
+  cluster.scan().next((error, page) => got.push(error?.code ?? `${[...(page?.entries ?? [])].length} entries`))
   cluster.clock.advance(1000)
   assert.equal(got, [])
   cluster.network.tables.set('b', table as { primaryVersion: number; primary: never })

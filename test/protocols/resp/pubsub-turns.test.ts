@@ -13,7 +13,11 @@ const test = suite('resp: pub/sub in turns')
 class Turns {
   nowMs = 0
   readonly #soon: (() => void)[] = []
-  readonly clock = { queue: { stepEndMs: Number.POSITIVE_INFINITY }, now: () => this.nowMs, soon: (fn: () => void) => this.#soon.push(fn) } as unknown as Clock
+  readonly clock = {
+    queue: { stepEndMs: Number.POSITIVE_INFINITY },
+    now: () => this.nowMs,
+    soon: (fn: () => void) => this.#soon.push(fn),
+  } as unknown as Clock
 
   get pending(): number {
     return this.#soon.length

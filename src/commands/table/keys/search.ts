@@ -74,7 +74,7 @@ function runSearch(call: Call): void {
   const { prefix, suffix, limit, after, values } = searchOf(later.args, maxKeyBytes)
   listKeys(
     call,
-    { query: { prefix, suffix, after, values }, matches: () => true, maxKeys: limit, maxBytes: MAX_PAGE_BYTES },
+    { query: { prefix, suffix, after, values, limit }, matches: () => true, maxKeys: limit, maxBytes: MAX_PAGE_BYTES },
     (error, keys) => {
       if (error !== null) return finishWithError(later, error)
       later.reply.array(2)

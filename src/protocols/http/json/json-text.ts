@@ -6,7 +6,7 @@
  * converted to JavaScript strings.
  */
 import { isAscii, isUtf8 } from 'node:buffer'
-import { ByteWriter } from '../../../lib/bytes.ts'
+import { ByteWriter, copyBytes } from '../../../lib/bytes.ts'
 import { type Entry, ValueKind } from '../../../model/entry.ts'
 
 const QUOTE = 0x22
@@ -47,7 +47,8 @@ export function isPlainString({ kind, value, valueStart, valueEnd }: Entry): boo
   return kind !== ValueKind.Json && isPlain(value, valueStart, valueEnd)
 }
 
-function isPlain(value: Buffer, valueStart: number, valueEnd: number): boolean {
+/** Whether the bytes are ASCII and need no escaping. */
+export function isPlain(value: Buffer, valueStart: number, valueEnd: number): boolean {
   let at = valueStart
   for (; at + BLOCK_BYTES <= valueEnd; at += BLOCK_BYTES) {
     value.copy(BLOCK, 0, at, at + BLOCK_BYTES)
@@ -80,6 +81,15 @@ function needsEscape(byte: number): boolean {
   return byte < 0x20 || byte === QUOTE || byte === BACKSLASH
 }
 
+/** Appends bytes for which `isPlain` is true as a JSON string. */
+export function appendPlain(out: ByteWriter, bytes: Buffer, start: number, end: number): void {
+  const at = out.claim(end - start + 2)
+  const { buffer } = out
+  buffer[at] = QUOTE
+  copyBytes(bytes, start, end, buffer, at + 1)
+  buffer[at + 1 + end - start] = QUOTE
+}
+
 /** Appends valid UTF-8 as a JSON string. */
 export function appendString(out: ByteWriter, bytes: Buffer, start: number, end: number): void {
   appendEscaped(out.u8(QUOTE), bytes, start, end)
@@ -108,7 +118,7 @@ export function appendValue(out: ByteWriter, entry: Entry): void {
 
 /** Appends any bytes: as a string if they are UTF-8, otherwise as `{"$base64":"..."}`. */
 export function appendBytes(out: ByteWriter, bytes: Buffer, start: number, end: number): void {
-  if (isPlain(bytes, start, end)) out.u8(QUOTE).raw(bytes, start, end).u8(QUOTE)
+  if (isPlain(bytes, start, end)) appendPlain(out, bytes, start, end)
   else appendStringValue(out, bytes, start, end)
 }
 

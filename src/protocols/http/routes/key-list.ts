@@ -30,9 +30,10 @@ export async function sendKeyList(
   let count = 0
   const add = (entry: Entry): void => {
     count++
+    if (shown.length === limit) return
     const key = entry.keyBytes()
     // A key that is not UTF-8 is counted but not listed, because a JSON string cannot hold it.
-    if (shown.length === limit || !isUtf8(key)) return
+    if (!isUtf8(key)) return
     const { kind, expiresAtMs } = entry
     shown.push({
       key: key.toString(),

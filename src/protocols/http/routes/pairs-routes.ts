@@ -124,7 +124,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       summary: 'Returns keys by prefix and suffix, in byte order',
       description:
         'A key must match both `prefix` and `suffix`. Without either, all keys match. The response is streamed unless `limit` is given.',
-      parameters: [DATABASE, PREFIX, SUFFIX, LIMIT, cursor, VALUES],
+      parameters: [DATABASE, PREFIX, SUFFIX, LIMIT, cursor, VALUES, MAX_STALE],
       responses: [
         {
           status: 200,
@@ -149,7 +149,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       summary: 'Returns all keys and values as one JSON object',
       description:
         'The response is streamed. With `Accept: text/html`, as browsers send it, the response redirects to the web console.',
-      parameters: [DATABASE],
+      parameters: [DATABASE, MAX_STALE],
       responses: [
         {
           status: 200,
@@ -190,9 +190,13 @@ export function pairsRoutes(parts: RouteParts): Route[] {
   ]
 }
 
+function maxStaleMsOf(exchange: Exchange): number {
+  return exchange.parameter(MAX_STALE) ?? exchange.cache.maxStaleMs
+}
+
 function get(exchange: Exchange): void {
   const operation = exchange.operation(Op.Get)
-  operation.maxStaleMs = exchange.parameter(MAX_STALE) ?? exchange.cache.maxStaleMs
+  operation.maxStaleMs = maxStaleMsOf(exchange)
   exchange.header('vary', 'accept')
   exchange.cache.execute(operation, (error, outcome) => {
     if (error !== null) exchange.fail(error)
@@ -248,15 +252,15 @@ async function increment(exchange: Exchange): Promise<void> {
 
 function search({ outputBufferLimitBytes }: RouteParts, cursor: Parameter<Buffer>, exchange: Exchange): void {
   const values = exchange.parameter(VALUES) ?? false
-  const limit = exchange.parameter(LIMIT)
+  const limit = exchange.parameter(LIMIT) ?? undefined
   const prefix = exchange.parameter(PREFIX) ?? NO_BYTES
   const suffix = exchange.parameter(SUFFIX) ?? NO_BYTES
   const after = exchange.parameter(cursor)
   const hint = hintForPrefix(prefix)
   if (hint !== undefined) exchange.header(HINT_HEADER, hint)
   const linkAfter = (key: Buffer): string => linkTo(exchange, cursor, key)
-  const query = { prefix, suffix, after, values }
-  new ScanResponse(exchange, query, { values, limit, linkAfter, maxBytes: outputBufferLimitBytes }).start()
+  const query = { prefix, suffix, after, values, limit, maxStaleMs: maxStaleMsOf(exchange) }
+  new ScanResponse(exchange, query, { linkAfter, maxBytes: outputBufferLimitBytes }).start()
 }
 
 function all({ outputBufferLimitBytes }: RouteParts, exchange: Exchange): void {
@@ -265,13 +269,8 @@ function all({ outputBufferLimitBytes }: RouteParts, exchange: Exchange): void {
     exchange.header('location', consoleUrl(exchange)).sendNothing(302)
     return
   }
-  const query = { prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: true }
-  new ScanResponse(exchange, query, {
-    values: true,
-    limit: null,
-    linkAfter: () => '',
-    maxBytes: outputBufferLimitBytes,
-  }).start()
+  const query = { prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: true, maxStaleMs: maxStaleMsOf(exchange) }
+  new ScanResponse(exchange, query, { linkAfter: () => '', maxBytes: outputBufferLimitBytes }).start()
 }
 
 /**
@@ -313,7 +312,7 @@ function keyList(keys: readonly Buffer[]): string {
 /** Returns a link to the same search, starting after `key`. */
 function linkTo(exchange: Exchange, cursor: Parameter<Buffer>, key: Buffer): string {
   const parameters = new URLSearchParams()
-  for (const parameter of [DATABASE, PREFIX, SUFFIX, VALUES, LIMIT]) {
+  for (const parameter of [DATABASE, PREFIX, SUFFIX, VALUES, LIMIT, MAX_STALE]) {
     const text = exchange.text(parameter)
     if (text !== null) parameters.set(parameter.name, text)
   }

@@ -14,17 +14,20 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import type { Scan, ScanQuery } from '../../../cache/cache.ts'
+import type { Scan, ScanPage, ScanQuery } from '../../../cache/cache.ts'
+import { HALF_CLOSE_MS } from '../../../cache/options.ts'
+import { showAsJson } from '../../../collections/index.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'
-import type { Entry } from '../../../model/entry.ts'
+import { Entry } from '../../../model/entry.ts'
 import type { CacheError } from '../../../model/errors.ts'
 import { CLOSE_BRACE, CLOSE_BRACKET, COLON, COMMA, OPEN_BRACE, OPEN_BRACKET } from '../../../requests/json-scanner.ts'
 import type { Exchange, ResponseStream } from '../exchange.ts'
-import { appendString, appendValue } from '../json/json-text.ts'
+import { appendPlain, appendString, appendValue, isPlain } from '../json/json-text.ts'
 import { JSON_TYPE } from '../request/media-type.ts'
 
 export const SKIPPED_KEYS_HEADER = 'x-jackdaw-skipped-keys'
 
+const SPACE = 0x20
 /** A streamed response is written to the socket whenever this many bytes are buffered. */
 const CHUNK_BYTES = 64 * 1024
 /**
@@ -34,10 +37,6 @@ const CHUNK_BYTES = 64 * 1024
 const MAX_PAGE_BYTES = 4 * 1024 * 1024
 
 export interface ScanResponseOptions {
-  /** If true, the response is an object of keys and values. Otherwise it is an array of keys. */
-  readonly values: boolean
-  /** Maximum number of entries, or `null` for a streamed response. */
-  readonly limit: number | null
   /** Returns the `Link` header with the URL of the page that begins after `key`. */
   readonly linkAfter: (key: Buffer) => string
   /**
@@ -49,6 +48,7 @@ export interface ScanResponseOptions {
 
 export class ScanResponse {
   readonly #exchange: Exchange
+  readonly #query: ScanQuery
   readonly #scan: Scan
   readonly #options: ScanResponseOptions
   readonly #chunkBytes: number
@@ -56,17 +56,22 @@ export class ScanResponse {
   readonly #out = new ByteWriter()
   #count = 0
   #skipped = 0
-  #lastKey: Buffer | null = null
+  /** Has the last key of the response. */
+  readonly #last = new Entry()
+  /** When the search began or last wrote to the socket, by `Clock.now`. */
+  #probedMs: number
   #stream: ResponseStream | null = null
   #ended = false
 
   constructor(exchange: Exchange, query: ScanQuery, options: ScanResponseOptions) {
     this.#exchange = exchange
     this.#scan = exchange.cache.scan(query, () => this.#out.length)
+    this.#query = query
     this.#options = options
+    this.#probedMs = exchange.context.clock.now()
     this.#chunkBytes = Math.min(CHUNK_BYTES, options.maxBytes)
     this.#maxPageBytes = Math.min(MAX_PAGE_BYTES, options.maxBytes)
-    this.#out.u8(options.values ? OPEN_BRACE : OPEN_BRACKET)
+    this.#out.u8(query.values ? OPEN_BRACE : OPEN_BRACKET)
   }
 
   start(): void {
@@ -79,48 +84,51 @@ export class ScanResponse {
     this.#scan.next((error, page) => {
       if (this.#ended) return
       if (error !== null) this.#fail(error)
-      else if (!this.#appendAll(page.entries)) this.#finish(true)
-      else if (page.done) this.#finish(false)
-      else this.#flush()
+      else this.#appendPage(page)
     })
   }
 
-  /**
-   * Appends the entries to the response. Returns false if the page is full and entries are left
-   * over.
-   */
-  #appendAll(entries: readonly Entry[]): boolean {
+  #appendPage({ entries, done }: ScanPage): void {
+    const { limit, values } = this.#query
     for (const entry of entries) {
-      const { limit } = this.#options
-      if (limit !== null && (this.#count === limit || this.#out.length >= this.#maxPageBytes)) return false
-      if (!isUtf8(entry.keyBytes())) {
-        this.#skipped++
-        continue
+      if (limit !== undefined && (this.#count === limit || this.#out.length >= this.#maxPageBytes)) {
+        this.#finish(true)
+        return
+      }
+      const refusal = values ? showAsJson(entry) : null
+      if (refusal !== null) {
+        this.#fail(refusal)
+        return
       }
       this.#append(entry)
     }
-    return true
+    if (done) this.#finish(false)
+    else this.#flush()
   }
 
   #append(entry: Entry): void {
+    const { key, keyStart, keyEnd } = entry
     const out = this.#out
-    if (this.#count++ > 0) out.u8(COMMA)
-    appendString(out, entry.key, entry.keyStart, entry.keyEnd)
-    if (this.#options.values) {
-      out.u8(COLON)
-      appendValue(out, entry)
+    const isPlainKey = isPlain(key, keyStart, keyEnd)
+    if (!isPlainKey && !isUtf8(entry.keyBytes())) {
+      this.#skipped++
+      return
     }
-    if (this.#options.limit !== null) this.#lastKey = entry.keyBytes()
+    if (this.#count++ > 0) out.u8(COMMA)
+    if (isPlainKey) appendPlain(out, key, keyStart, keyEnd)
+    else appendString(out, key, keyStart, keyEnd)
+    if (this.#query.values) appendValue(out.u8(COLON), entry)
+    this.#last.setKey(key, keyStart, keyEnd)
   }
 
   #finish(more: boolean): void {
-    this.#out.u8(this.#options.values ? CLOSE_BRACE : CLOSE_BRACKET)
+    this.#out.u8(this.#query.values ? CLOSE_BRACE : CLOSE_BRACKET)
     if (this.#stream !== null) {
       this.#stream.write(this.#out.view())
       this.#stream.endStream(this.#skipped > 0 ? [SKIPPED_KEYS_HEADER, String(this.#skipped)] : undefined)
     } else {
       if (this.#skipped > 0) this.#exchange.header(SKIPPED_KEYS_HEADER, String(this.#skipped))
-      if (more && this.#lastKey !== null) this.#exchange.header('link', this.#options.linkAfter(this.#lastKey))
+      if (more && this.#count > 0) this.#exchange.header('link', this.#options.linkAfter(this.#last.keyBytes()))
       this.#exchange.send(200, JSON_TYPE, this.#out.view())
     }
     this.#end()
@@ -128,16 +136,19 @@ export class ScanResponse {
 
   /**
    * Sends the buffered output if it is large enough, and requests the next page of the scan once
-   * the socket has accepted it. Each page is requested in a new turn of the event loop, so that
-   * other requests are served in between.
+   * the socket has accepted it.
    */
   #flush(): void {
-    const { barrier, context, isHead } = this.#exchange
+    const { barrier, context, gone, isHead } = this.#exchange
     const next = barrier.around(() => this.#next())
-    if (this.#options.limit !== null || this.#out.length < this.#chunkBytes) {
+    // Only a write shows whether the client has left, or has just closed its side and still reads.
+    const needsProbe = gone && context.clock.now() - this.#probedMs >= HALF_CLOSE_MS
+    if (this.#query.limit !== undefined || (this.#out.length < this.#chunkBytes && !needsProbe)) {
       context.clock.soon(next)
       return
     }
+    this.#probedMs = context.clock.now()
+    if (this.#out.length === 0) this.#out.u8(SPACE)
     this.#stream ??= this.#exchange.beginStream(JSON_TYPE, SKIPPED_KEYS_HEADER)
     if (isHead) {
       this.#stream.endStream()

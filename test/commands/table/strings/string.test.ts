@@ -44,7 +44,7 @@ test('INCR stores a JSON number, and APPEND, SETRANGE and SET store a string', (
       after: null,
       values: true,
     })
-    scan.next((_error, page) => (kind = page?.entries[0]?.kind))
+    scan.next((_error, page) => (kind = [...(page?.entries ?? [])][0]?.kind))
     while (kind === undefined) speaker.clock.advance(0)
     scan.close()
     return kind

@@ -1,0 +1,65 @@
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { RoundRobinQueue, STEP_MS } from '../../src/lib/request-queue.ts'
+
+const test = suite('request queue')
+
+/** An event loop whose time passes only in steps, and in the other work of a turn. */
+class Loop {
+  readonly queue = new RoundRobinQueue({ now: () => this.#nowMs, soon: (fn) => this.#due.push(fn) })
+  readonly #due: (() => void)[] = []
+  #nowMs = 0
+  #steps = ''
+
+  /** Starts an endless request for each letter. */
+  start(names: string, stepMs: number): this {
+    for (const name of names) {
+      const step = (): void => {
+        assert.is(this.queue.stepEndMs, this.#nowMs + STEP_MS)
+        this.#nowMs += stepMs
+        this.#steps += name
+        this.queue.add(step)
+      }
+      this.queue.add(step)
+    }
+    return this
+  }
+
+  /** Returns the names of the steps that have run. */
+  turn(otherMs: number = 0): string {
+    this.#nowMs += otherMs
+    this.#steps = ''
+    for (const fn of this.#due.splice(0)) fn()
+    assert.is(this.queue.stepEndMs, Number.POSITIVE_INFINITY)
+    return this.#steps
+  }
+}
+
+test('requests take turns, and share the budget of a turn', () => {
+  const loop = new Loop().start('abcde', STEP_MS / 2)
+  assert.equal([loop.turn(), loop.turn(), loop.turn()], ['ab', 'cd', 'ea'])
+})
+
+test('a step above the budget runs alone, and leaves no debt', () => {
+  const loop = new Loop().start('ab', 100)
+  assert.equal([loop.turn(), loop.turn(), loop.turn()], ['a', 'b', 'a'])
+})
+
+test('a request has at most one step in a turn', () => {
+  assert.is(new Loop().start('ab', STEP_MS / 8).turn(), 'ab')
+})
+
+test('the budget grows with the other work of a turn, up to a limit', () => {
+  const loop = new Loop().start('x'.repeat(50), 1)
+  assert.equal([loop.turn(12).length, loop.turn(5000).length], [3, 10])
+})
+
+test('the step of async code ends its turn', async () => {
+  const loop = new Loop().start('a', 0)
+  const waited = loop.queue.wait()
+  assert.is(loop.start('b', 0).turn(), 'a')
+  await waited
+  assert.is(loop.turn(), 'ba')
+})
+
+test.run()
