@@ -9,7 +9,6 @@
  * Work that others wait for must not queue here: anything that holds a lock, releases memory or
  * writes the volume, and replication and gossip. Work that nobody waits for has `background.ts`.
  */
-import type { Clock } from './clock.ts'
 
 /** The time for one step, and the least budget of a turn. Higher: short requests wait longer. */
 export const STEP_MS = 0.5
@@ -32,15 +31,21 @@ export interface RequestQueue {
   wait(): Promise<void>
 }
 
+/** The part of `Clock` that the queue needs. */
+interface EventLoop {
+  now(): number
+  soon(fn: () => void): void
+}
+
 export class RoundRobinQueue implements RequestQueue {
   stepEndMs: number = Number.POSITIVE_INFINITY
-  readonly #clock: Pick<Clock, 'now' | 'soon'>
+  readonly #clock: EventLoop
   readonly #steps: (() => void)[] = []
   #isScheduled = false
   #scheduledMs = 0
   #turnEndMs = 0
 
-  constructor(clock: Pick<Clock, 'now' | 'soon'>) {
+  constructor(clock: EventLoop) {
     this.#clock = clock
   }
 

@@ -114,12 +114,14 @@ export class JsonScanner {
     this.stringStart = this.#at
     this.stringEscaped = false
     for (;;) {
-      const byte = bytes[this.#at]
+      let at = this.#at
+      let byte = bytes[at]
+      while (byte !== undefined && byte >= 0x20 && byte !== QUOTE && byte !== BACKSLASH) byte = bytes[++at]
+      this.#at = at
       if (byte === undefined) throw this.error('unterminated string')
       if (byte === QUOTE) break
       if (byte < 0x20) throw this.error('control character in a string')
-      if (byte === BACKSLASH) this.#skipEscape()
-      else this.#at++
+      this.#skipEscape()
     }
     this.stringEnd = this.#at++
   }

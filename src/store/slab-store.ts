@@ -555,8 +555,8 @@ export class SlabStore implements Store {
     if (!this.#search.isIndexed(query)) return this.#search.withoutIndex(query, isWanted)
     let { after } = query
     return (nowMs, maxSteps, visit) => {
-      after = this.search({ ...query, after }, nowMs, maxSteps, (entry, slot) => {
-        if (isWanted(slot)) visit(entry)
+      after = this.search({ ...query, after }, nowMs, maxSteps, (entry) => {
+        if (isWanted(slotOf(entry.key, entry.keyStart, entry.keyEnd))) visit(entry)
         return true
       })
       return after === null
@@ -580,7 +580,7 @@ export class SlabStore implements Store {
     query: SearchQuery,
     nowMs: number,
     maxSteps: number,
-    visit: (entry: Entry, slot: number) => boolean,
+    visit: (entry: Entry) => boolean,
   ): Buffer | null {
     while (!this.prepareSearch(query, nowMs, INDEX_STEPS));
     return this.#search.search(query, nowMs, maxSteps, visit)

@@ -424,7 +424,7 @@ export interface Store {
     query: SearchQuery,
     nowMs: number,
     maxSteps: number,
-    visit: (entry: Entry, slot: number) => boolean,
+    visit: (entry: Entry) => boolean,
   ): Buffer | null
 
   /**

@@ -259,7 +259,7 @@ export class Trial {
       suffix: latin1(descend.suffix),
       after: descend.after === null ? null : latin1(descend.after),
     }
-    const stoppedAt = this.store.search(query, this.now, maxSteps, (entry, slot) => {
+    const stoppedAt = this.store.search(query, this.now, maxSteps, (entry) => {
       const shown = read(entry)
       const held = this.held.get(shown.key)
       assert.equal(shown, held, 'search shows what is held')
@@ -269,7 +269,6 @@ export class Trial {
         'search shows what was asked for',
       )
       assert.ok(last === null || shown.key > last, 'search ascends')
-      assert.is(slot, slotOfKey(shown.key))
       last = shown.key
       page.push(shown.key)
       descend.met.add(shown.key)

@@ -17,6 +17,7 @@ import { ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
 import { garbage } from '../../lib/garbage.ts'
 import { encodeEntry, keyEndAt, keyStartAt } from '../../model/entry-codec.ts'
 import type { Done } from '../../model/errors.ts'
+import { slotOf } from '../../model/slot.ts'
 import { INDEX_STEPS, type Store } from '../../store/index.ts'
 import type { Scan, ScanPage, ScanQuery } from '../cache.ts'
 import type { Context } from '../context.ts'
@@ -144,8 +145,8 @@ export class OrderedScan {
     let bytes = 0
     let lastAt = 0
     writer.reset()
-    const scannedTo = source.search(query, hybrid.physicalMs(), SEARCH_STEPS, (found, slot) => {
-      if (scope === 'primaries' && !ownership.isPrimary(slot)) return true
+    const scannedTo = source.search(query, hybrid.physicalMs(), SEARCH_STEPS, (found) => {
+      if (scope === 'primaries' && !ownership.isPrimary(slotOf(found.key, found.keyStart, found.keyEnd))) return true
       bytes += found.bytes
       if (bytes > maxBytes) return false
       lastAt = writer.length

@@ -122,9 +122,8 @@ class Selection implements Pick<Store, 'search'> {
     const entry = new Entry()
     for (let i = first; i < this.#keys.length; i++) {
       const key = Buffer.from(this.#keys[i] as string, 'latin1')
-      const slot = slotOf(key)
-      const isLive = this.#context.store.peek(key, 0, key.length, entry, slot) && entry.isLive(nowMs)
-      if ((isLive && !visit(entry, slot)) || i + 1 - first >= maxSteps) return key
+      const isLive = this.#context.store.peek(key, 0, key.length, entry, slotOf(key)) && entry.isLive(nowMs)
+      if ((isLive && !visit(entry)) || i + 1 - first >= maxSteps) return key
     }
     return this.#last
   }

@@ -39,7 +39,7 @@ const PAGE = 100
 /** A pass prefetches this many entries at a time. With more, their pages do not stay in the TLB. */
 const PREFETCHED = 128
 
-type Visit = (entry: Entry, slot: number) => boolean
+type Visit = (entry: Entry) => boolean
 
 export class KeySearch {
   readonly #indexes: Indexes
@@ -149,6 +149,6 @@ export class KeySearch {
 
   #show(address: number, visit: Visit): boolean {
     this.#indexes.records.readInto(address, this.#shown)
-    return visit(this.#shown, this.#indexes.slotOfEntry(address))
+    return visit(this.#shown)
   }
 }
