@@ -103,6 +103,10 @@ export class Database implements Cache {
     return this.#store.hasRoom(this.nowMs)
   }
 
+  get isCongested(): boolean {
+    return this.#cache.isCongested
+  }
+
   get nowMs(): number {
     return this.#hybrid.physicalMs()
   }
