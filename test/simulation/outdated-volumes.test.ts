@@ -1,4 +1,4 @@
-/** A store waits for an operator rather than serve a copy that it knows to be old, and only then. */
+/** A store waits for an operator only if it knows that its remaining copies may be old. */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
