@@ -79,6 +79,7 @@ export const NOT_QUICK = [
   'test/scripts/licenses.test.ts',
   'test/server/options.test.ts',
   'test/server/reports.test.ts',
+  'test/server/searches.test.ts',
   'test/store/free-memory.test.ts',
   'test/store/indexes/sorted-index.test.ts',
   'test/store/slab-store.test.ts',

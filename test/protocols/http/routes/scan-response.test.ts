@@ -247,4 +247,21 @@ test('invalid parameters are rejected', async ({ port, cache }) => {
   assert.is(cache.scans.length, 0)
 })
 
+test('a search that finds nothing stops when its client has left, but not after a half-close', async (context) => {
+  let [isClosed, isAtEnd] = [false, false]
+  context.cache.scan = () => ({
+    next: (done) => void setTimeout(() => done(null, { entries: [], bytes: 0, done: isAtEnd }), 1),
+    close: () => (isClosed = true),
+  })
+  const request = 'GET /search HTTP/1.0\r\n\r\n'
+  const leaving = connect(context.port, '127.0.0.1').end(request, () => leaving.destroy())
+  await until(() => isClosed)
+  let response = ''
+  for await (const chunk of connect(context.port, '127.0.0.1').end(request)) {
+    response += chunk
+    isAtEnd = true
+  }
+  assert.match(response, /\r\n\r\n\[ *\]$/)
+})
+
 test.run()
