@@ -94,6 +94,8 @@ export class StartGate {
 
   discovered({ candidates, isLoaded, wanted }: DiscoverySnapshot): void {
     if (!this.#options.usesKubernetes || !isLoaded) return
+    // A list in which this very pod does not run yet is too old to tell which other pods do.
+    if (candidates.some((pod) => pod.name === this.#options.name && pod.isStopped)) return
     const others = candidates.filter((pod) => pod.name !== this.#options.name && !pod.isStopped && !pod.stopping)
     this.#wanted = wanted
     this.#running = others.map(({ name }) => name as string)

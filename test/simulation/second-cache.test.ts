@@ -103,6 +103,17 @@ for (const [gapMs, hasVolumes] of [
   })
 }
 
+test('with closed ports, one pod becomes ready although the API reports the containers late', () => {
+  const run = cluster({ nodes: 3, seed: 15 })
+  for (const ordinal of [0, 1, 2]) startApart(run, ordinal)
+  run.platform.lags = true
+  run.clock.advance(START_MS)
+  run.platform.lags = false
+  run.clock.advance(100_000)
+  assert.equal(readyPods(run), ['jackdaw-0'])
+  run.close()
+})
+
 test('at a first start, the pods that reach a majority serve, and pod 0 waits', () => {
   const run = cluster({ nodes: 3, seed: 5 })
   run.start('jackdaw-0')
