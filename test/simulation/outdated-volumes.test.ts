@@ -70,6 +70,22 @@ for (const wrong of ['a new', 'an earlier']) {
   })
 }
 
+test('a volume that was read-only ever since its pod was the only one does not start a store of three', () => {
+  const scene = new Scene(3).writeWith(A, 'primary')
+  scene.scale(1)
+  scene.clock.advance(8000)
+  scene.disk(A).fault = () => new Error('EROFS')
+  scene.scale(3)
+  scene.clock.advance(30_000)
+  scene.stopInOrder(A, B, C)
+  scene.start(A)
+  scene.clock.advance(LONG_MS)
+  assert.match(scene.instance(A).node.ready().reason, `waiting for the data of ${B}, ${C}`)
+  for (const name of [B, C]) scene.start(name)
+  scene.assertWorks()
+  scene.close()
+})
+
 test('after a crash of all, two replicas wait for the primary, because a volume may have been read-only', () => {
   const scene = new Scene(3).writeWith(A, 'primary')
   scene.disk(B).fault = () => new Error('EROFS')

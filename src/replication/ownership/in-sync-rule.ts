@@ -81,7 +81,9 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
   const hasAllWrites = areAllHere || durable.length >= Math.max(1, set.members.length - 1)
 
   // Without volumes, each restart forgets the sets, so the quorum of the caller must be enough.
-  const excludesMajority = !hasVolumes || 2 * witnesses.length >= set.voters
+  // A store can have grown since the set, and a failing volume would not have recorded that.
+  const voters = isStore ? Math.max(set.voters, witnesses.length + absent.length) : set.voters
+  const excludesMajority = !hasVolumes || 2 * witnesses.length >= voters
   // A missing holder can have gone on without a majority if all these members were known to have
   // stopped. It has certainly gone on for a moment after the other holders had left.
   const isAnyRunning = witnesses.some(({ since }) => since === 'running')
