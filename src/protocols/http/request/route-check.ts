@@ -7,7 +7,8 @@ import type { HttpRoute } from '../http-stats.ts'
 import type { HttpRequest } from '../wire/request.ts'
 import { LEASE, LEASE_TOKEN } from './lease.ts'
 import { JSON_FORM, mediaTypeOf } from './media-type.ts'
-import { CACHE_TAG, IF_MATCH, IF_NONE_MATCH, type Parameter } from './parameter.ts'
+import { CACHE_CONTROL, CACHE_TAG, IF_MATCH, IF_NONE_MATCH, type Parameter } from './parameter.ts'
+import { isFromBrowser } from './request-guard.ts'
 
 /** The part of a `Route` against which requests are checked. */
 export interface CheckedRoute {
@@ -45,6 +46,9 @@ export function refusalOfHead({ method, parameters, body }: CheckedRoute, reques
     return new CacheError('REQUEST_INVALID', `this route does not support the header ${name}: see /docs`)
   }
   if (body === undefined) return null
+  if (!parameters.includes(CACHE_CONTROL) && hasMaxAge(request)) {
+    return new CacheError('REQUEST_INVALID', 'this route does not support max-age in cache-control: see /docs')
+  }
   if ((request.header('content-encoding')?.toLowerCase() ?? 'identity') !== 'identity') {
     return new CacheError('MEDIA_TYPE_UNSUPPORTED', 'send the body as it is, without a content encoding')
   }
@@ -54,6 +58,15 @@ export function refusalOfHead({ method, parameters, body }: CheckedRoute, reques
     return new CacheError('REQUEST_INVALID', 'Content-Range is not supported: send the whole value in one request')
   }
   return null
+}
+
+/**
+ * Whether the client has set `max-age`. Browsers add `max-age=0` by themselves, for example to a
+ * conditional request. From other clients, it is an invalid TTL: the value must not stay forever.
+ */
+export function hasMaxAge(request: HttpRequest): boolean {
+  const text = request.header(CACHE_CONTROL.name)
+  return text !== undefined && /max-age/i.test(text) && !(text === 'max-age=0' && isFromBrowser(request))
 }
 
 /**

@@ -21,6 +21,7 @@ import { JSON_FORM, JSON_TYPE, OCTETS_TYPE, TEXT_TYPE, VALUE_FORMS } from '../re
 import {
   ACK,
   BY,
+  CACHE_CONTROL,
   CACHE_TAG,
   cursorParameter,
   DATABASE,
@@ -97,7 +98,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       summary: 'Sets one or more keys to JSON values',
       description:
         'Numbers keep their digits. `{"$base64":"..."}` sets bytes. All pairs are validated before the first one is written. If some pairs then cannot be written or acknowledged, the response is an error that lists their keys.',
-      parameters: [DATABASE, TTL, CACHE_TAG, ACK],
+      parameters: [DATABASE, TTL, CACHE_CONTROL, CACHE_TAG, ACK],
       body: { description: 'Keys and values.', required: true, contents: [ALL] },
       responses: [
         {
@@ -176,7 +177,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       summary: 'Adds a number to the value of a key',
       description:
         'A missing key counts as 0. `ttl` applies only if the value has no TTL, so the counter starts again when the time is over.',
-      parameters: [keyParameter(limits.maxKeyBytes), DATABASE, BY, TTL, ACK],
+      parameters: [keyParameter(limits.maxKeyBytes), DATABASE, BY, TTL, CACHE_CONTROL, ACK],
       responses: [
         {
           status: 200,
@@ -206,7 +207,7 @@ function get(exchange: Exchange): void {
 }
 
 function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
-  const ttlMs = exchange.parameter(TTL)
+  const ttlMs = exchange.ttlMs()
   const ack = exchange.parameter(ACK) ?? exchange.cache.ack
   const tags = exchange.parameter(CACHE_TAG)
   if (body.length === 0) throw new CacheError('BODY_INVALID', 'the body is empty: send a JSON object of pairs')
@@ -241,7 +242,7 @@ function readAndSet(exchange: Exchange, reader: PairReader, tags: Buffer | null)
 async function increment(exchange: Exchange): Promise<void> {
   const by = Buffer.from(exchange.parameter(BY) ?? '1')
   const operation = exchange.operation(Op.Increment).setValue(by)
-  const ttlMs = exchange.parameter(TTL)
+  const ttlMs = exchange.ttlMs()
   if (ttlMs !== null) operation.setExpiry(ExpiryMode.In, ttlMs).flags = Flag.KeepOldExpiry
   operation.ack = exchange.parameter(ACK) ?? exchange.cache.ack
   operation.requester = exchange

@@ -40,7 +40,6 @@ import {
   NEW_TTL,
   TTL,
 } from '../request/parameter.ts'
-import { isFromBrowser } from '../request/request-guard.ts'
 import {
   ANY_JSON,
   BINARY,
@@ -223,16 +222,6 @@ function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry,
   }
 }
 
-/**
- * Returns the TTL in `Cache-Control`. Browsers add `max-age=0` by themselves, for example to a
- * conditional request. From other clients, it is an invalid TTL: the value must not stay forever.
- */
-function maxAgeMs(exchange: Exchange): number | null {
-  const { request } = exchange
-  if (request.header('cache-control') === 'max-age=0' && isFromBrowser(request)) return null
-  return exchange.parameter(CACHE_CONTROL)
-}
-
 async function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): Promise<void> {
   const { maxValueBytes } = cache.limits
   // Allocate a new `Operation` instead of using the exchange's reusable one, which would keep the
@@ -243,7 +232,7 @@ async function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): Pro
     operation.setValue(value).kind = kind
   }
   operation.setTags(exchange.parameter(CACHE_TAG) ?? NO_BYTES)
-  const ttlMs = exchange.parameter(TTL) ?? maxAgeMs(exchange)
+  const ttlMs = exchange.ttlMs()
   if (ttlMs !== null) operation.setExpiry(ExpiryMode.In, ttlMs)
   for (const kept of exchange.parameter(KEEP) ?? []) {
     if (kept === 'ttl' && ttlMs === null) operation.setExpiry(ExpiryMode.Keep)

@@ -153,6 +153,27 @@ test('ttl, or else max-age, sets the TTL', async ({ port, cache }) => {
   assert.is(cache.held.size, 0)
 })
 
+test('the other writes take max-age too, or refuse it', async () => {
+  const server = httpServer({ cache: localCache().cache })
+  const port = await server.listen('127.0.0.1', 0)
+  const headers = { 'cache-control': 'max-age=60' }
+  try {
+    for (const [key, path, body] of [
+      ['a', '/set', '{"a":1}'],
+      ['b', '/keys', '{"key":"b","value":1}'],
+      ['c', '/v1/keys/c', '{"value":"eA=="}'],
+      ['d', '/incr/d', ''],
+    ] as const) {
+      await call(port, path, { method: 'POST', body, headers })
+      assert.ok(Number((await call(port, `/v1/${key}`)).headers['x-jackdaw-ttl-ms']) > 0, path)
+    }
+    assert.is((await call(port, '/pipeline', { body: '[["SET","e","1"]]', headers })).status, 400)
+    assert.is((await call(port, '/v1/a', { method: 'PATCH', headers })).status, 400)
+  } finally {
+    await server.close(0)
+  }
+})
+
 test('the max-age=0 that a browser adds to a conditional write is not a TTL', async ({ port, cache }) => {
   const headers = { 'user-agent': 'Mozilla/5.0', 'if-none-match': '*', 'cache-control': 'max-age=0' }
   assert.is((await call(port, '/v1/k', { method: 'PUT', body: 'v', headers })).status, 200)
@@ -222,11 +243,10 @@ test('a write can keep the TTL and the tags of the old value', async () => {
     clock.advance(1000)
     assert.is((await put(query, { 'if-match': etag })).status, 200)
     assert.is((await call(port, '/v1/k')).headers['x-jackdaw-ttl-ms'], ttlMs, query)
-    assert.is(
-      (await call(port, '/invalidate?tags=t&dryrun=true', { method: 'POST' })).text,
-      JSON.stringify({ keys }),
-      query,
-    )
+    const turns = setInterval(() => clock.advance(0), 1)
+    const { text } = await call(port, '/invalidate?tags=t&dryrun=true', { method: 'POST' })
+    clearInterval(turns)
+    assert.is(text, JSON.stringify({ keys }), query)
   }
   for (const query of ['keep=', 'keep=all', 'keep=ttl&ttl=5', 'keep=tags'])
     assert.is(code(await put(query, { 'cache-tag': 't' })), '400 query_invalid', query)
