@@ -39,6 +39,7 @@ const SHOWN = 12
 const OWN_COMMANDS: ReadonlySet<string> = new Set([
   'BGETLEASE',
   'DELETE',
+  'DELEX',
   'DELIFEQ',
   'DELIFVERSION',
   'DELLEASE',

@@ -34,7 +34,7 @@ const TIPS = Object.entries({
 /** Commands that replace a key that they do not read, and those that remove the key. */
 const OVERWRITING = names(`bitop copy mset msetnx psetex rename renamenx restore sdiffstore set setex setnx sinterstore
   sort sunionstore zdiffstore zinterstore zrangestore zunionstore`)
-const REMOVING = names('del delete delifeq unlink')
+const REMOVING = names('del delete delex delifeq unlink')
 /** Commands that only add data, and those that only delete data. A move deletes at its source. */
 const INSERTING = names(`append hsetnx linsert lpush lpushx msetnx pfadd pfmerge rpush rpushx sadd setnx xgroup|create
   xgroup|createconsumer blmove brpoplpush lmove renamenx rpoplpush smove`)

@@ -24,6 +24,7 @@ import {
 import type { CommandRow } from '../command.ts'
 import { failureText } from '../failure-reply.ts'
 import { BIT_COMMANDS } from './bits.ts'
+import { DELEX } from './delex.ts'
 import { prepareGetex, replyGetex } from './getex.ts'
 import { LCS } from './lcs.ts'
 import { MULTIPLE_STRING_COMMANDS } from './multiple.ts'
@@ -179,6 +180,7 @@ const SINGLE: readonly CommandRow[] = [
       writeReply: replyWritten,
     },
   },
+  DELEX,
   {
     name: 'GETEX',
     arity: -2,

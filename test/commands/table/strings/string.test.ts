@@ -87,6 +87,23 @@ test('the options of SET exclude each other as in Redis, and an invalid word is 
   ])
 })
 
+test('DELEX deletes any key, or a string that has or lacks a value', () => {
+  conversation(new Speaker(), [
+    ['DELEX a', ':0\r\n'],
+    ['DELEX a IFNE x', ':0\r\n'],
+    ['MSET a x b x', OK],
+    ['DELEX a IFEQ y', ':0\r\n'],
+    ['DELEX a IFNE x', ':0\r\n'],
+    ['DELEX a IFEQ', "-ERR wrong number of arguments for 'delex' command\r\n"],
+    ['DELEX a IFDEQ x', '-ERR Invalid condition. Use IFEQ or IFNE\r\n'],
+    ['DELEX a ifeq x', ':1\r\n'],
+    ['DELEX b IFNE y', ':1\r\n'],
+    ['RPUSH c x', ':1\r\n'],
+    ['DELEX c', ':1\r\n'],
+    ['EXISTS a b c', ':0\r\n'],
+  ])
+})
+
 test('SET IFEQ and DELIFEQ write only if the key has this value', () => {
   conversation(new Speaker(), [
     ['SET a new IFEQ get', NIL],
