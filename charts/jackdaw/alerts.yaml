@@ -114,12 +114,26 @@
     / sum(rate(jackdaw_http_requests_total{route!~"/ready|/v1/readiness",<selector>}[5m])) > 0.01
     or sum(rate(jackdaw_grpc_errors_total{status=~"UNKNOWN|DEADLINE_EXCEEDED|INTERNAL|UNAVAILABLE",<selector>}[5m]))
     / sum(rate(jackdaw_grpc_calls_total{<selector>}[5m])) > 0.01
+    or sum(rate(jackdaw_errors_total{fault="server",protocol="resp",<selector>}[5m]))
+    / sum(rate(jackdaw_resp_commands_total{<selector>}[5m])) > 0.01
+    or sum(rate(jackdaw_errors_total{fault="server",protocol="text",<selector>}[5m]))
+    / sum(rate(jackdaw_text_commands_total{<selector>}[5m])) > 0.01
   for: 5m
   labels: { severity: critical }
   annotations:
-    summary: More than 1 % of the HTTP requests or gRPC calls fail.
+    summary: More than 1 % of the requests of one protocol fail.
     runbook_url: requests.md#jackdawerrorratehigh
-    description: "{{ $value | humanizePercentage }} of the HTTP requests fail with a 5xx status, or of the gRPC calls with UNKNOWN, DEADLINE_EXCEEDED, INTERNAL or UNAVAILABLE."
+    description: "{{ $value | humanizePercentage }} of the requests of one protocol fail through a fault of the server."
+- alert: JackdawCommandsRefused
+  expr: >-
+    sum(rate(jackdaw_errors_total{fault="client",protocol="resp",<selector>}[5m]))
+    > 0.05 * (sum(rate(jackdaw_resp_commands_total{<selector>}[5m])) or vector(0))
+  for: 15m
+  labels: { severity: warning }
+  annotations:
+    summary: More than 5 % of the Redis commands are refused.
+    runbook_url: requests.md#jackdawcommandsrefused
+    description: "{{ $value | humanize }} Redis commands a second are unknown, invalid or not permitted."
 - alert: JackdawConnectionsRefused
   expr: sum by (pod, protocol) (rate(jackdaw_connections_refused_total{<selector>}[5m])) > 0
   for: 5m

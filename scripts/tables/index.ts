@@ -5,22 +5,12 @@ import { defaultText } from '../../src/config/options.ts'
 import { REDIS_SETTINGS } from '../../src/config/redis-settings.ts'
 import { describe } from '../../src/config/value-type.ts'
 import { EACH_COMMAND } from '../../src/connections/client-login.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
 import { ERRORS, type ErrorCode, type ErrorRow, publicCode } from '../../src/model/errors.ts'
-import { Metrics } from '../../src/observability/index.ts'
 import { routeTable } from '../../src/protocols/http/index.ts'
 import { COMMANDS } from '../../src/protocols/resp/index.ts'
-import { registerHealthMetrics } from '../../src/server/metrics/health.ts'
-import {
-  describeProcess,
-  registerMissMetrics,
-  registerNodeMetrics,
-  registerSizeMetrics,
-} from '../../src/server/metrics/node.ts'
-import { registerPersistenceMetrics } from '../../src/server/metrics/persistence.ts'
-import { registerProtocolMetrics } from '../../src/server/metrics/protocols.ts'
 import { alerts } from './alerts.ts'
 import { code, table } from './markdown.ts'
+import { describedMetrics } from './metrics.ts'
 import { values } from './values.ts'
 
 export function tables(): Readonly<Record<string, string>> {
@@ -43,7 +33,7 @@ export function tables(): Readonly<Record<string, string>> {
     'example-php': example('php', 'php.php'),
     'example-ruby': example('ruby', 'ruby.rb'),
     'example-upstash': example('js', 'upstash.mjs'),
-    'example-curl': example('sh', 'curl.sh'),
+    'example-curl': shellExample('curl.sh'),
     ...patterns(),
   }
 }
@@ -52,12 +42,25 @@ export function tables(): Readonly<Record<string, string>> {
 function patterns(): Record<string, string> {
   const names = readdirSync(new URL('../../examples/patterns', import.meta.url)).map((file) => file.replace(/\..*/, ''))
   const programs = (path: string): string =>
-    `Node.js:\n\n${example('js', `${path}.mjs`)}\nPython:\n\n${example('python', `${path}.py`)}\ncurl:\n\n${example('sh', `${path}.sh`)}`
+    `Node.js:\n\n${example('js', `${path}.mjs`)}\nPython:\n\n${example('python', `${path}.py`)}\ncurl:\n\n${shellExample(`${path}.sh`)}`
   return Object.fromEntries(names.map((name) => [`pattern-${name}`, programs(`patterns/${name}`)]))
 }
 
 function example(language: string, file: string): string {
   return `\`\`\`${language}\n${readFileSync(new URL(`../../examples/${file}`, import.meta.url), 'utf8')}\`\`\`\n`
+}
+
+/**
+ * The prompt of zsh has no comments. So those on lines of their own become a paragraph above the
+ * commands, and those at the ends of lines, which are the output, a block below them.
+ */
+function shellExample(file: string): string {
+  const block = example('sh', file)
+  const [explanation, output] = [/^# (.*\n)/gm, / +# (.*\n)/g].map((comment) =>
+    Array.from(block.matchAll(comment), ([, text]) => text).join(''),
+  )
+  const commands = block.replace(/^# .*\n| +# .*/gm, '')
+  return `${explanation}\n${commands}\n\`\`\`text\n${output}\`\`\`\n`.trimStart()
 }
 
 function options(): string {
@@ -103,26 +106,8 @@ function errors(): string {
   return table(['code', 'HTTP', 'RESP', 'gRPC', 'changed data', 'meaning'], rows)
 }
 
-/** Registers the metrics without reading them. */
 function metrics(): string {
-  const described = new Metrics('0')
-  const nothing = (): never => {
-    throw new Error('a description reads no numbers')
-  }
-  describeProcess(described, nothing)
-  registerNodeMetrics(described, new SystemClock(), nothing)
-  registerSizeMetrics(described, { containerLimitBytes: null, targetBytes: 0 })
-  registerMissMetrics(described, nothing, nothing)
-  registerHealthMetrics(described, {
-    role: nothing,
-    protectedShare: nothing,
-    refusedWrites: nothing,
-    nodeRisks: nothing,
-  })
-  registerPersistenceMetrics(described, null, () => 0)
-  registerProtocolMetrics(described, nothing, nothing, nothing)
-  const rows = described
-    .list()
+  const rows = describedMetrics()
     .toSorted((a, b) => (a.name < b.name ? -1 : 1))
     .map(({ name, kind, labels, help }) => [code(name), kind, labels.map(code).join(', '), help])
   return table(['metric', 'kind', 'labels', 'meaning'], rows)

@@ -9,12 +9,10 @@ export type CacheStats = Readonly<Omit<Counters, 'count' | 'countHit'> & { nearL
 export class Counters {
   getsTotal = 0
   hitsTotal = 0
+  /** All writes except deletions of keys. */
   setsTotal = 0
   deletesTotal = 0
-  /**
-   * Counts the operations that are not reads, SETs or DELETEs. Operations within transactions count
-   * too.
-   */
+  /** Operations that neither read nor write a value, such as leases. */
   otherOperationsTotal = 0
   transactionsTotal = 0
   /**
@@ -49,9 +47,9 @@ export class Counters {
 
   count(code: Op): void {
     if (isRead(code)) this.getsTotal++
-    else if (code === Op.Set) this.setsTotal++
     else if (code === Op.Delete) this.deletesTotal++
-    else this.otherOperationsTotal++
+    else if (code === Op.Lease || code === Op.Require || code === Op.Describe) this.otherOperationsTotal++
+    else this.setsTotal++
   }
 
   countHit(code: Op, outcome: Outcome | null): void {

@@ -7,7 +7,7 @@
  * The protocol servers remove values from the reasons, and decide which errors are routine.
  */
 import type { Clock } from '../lib/clock.ts'
-import { ERRORS, publicCode } from '../model/errors.ts'
+import { ERRORS, type ErrorCode, publicCode } from '../model/errors.ts'
 import type { Sample } from './metric-registry.ts'
 import type { RefusedClient, RefusedCommand } from './top/top-report.ts'
 
@@ -40,6 +40,13 @@ const CAUSES_BY_CODE = new Map<string, WriteRefusalCause>(
   ]),
 )
 
+/** The errors that HTTP reports with a 5xx status. The Redis code `ERR` does not tell. */
+const SERVER_FAULTS: ReadonlySet<string> = new Set(
+  Object.entries(ERRORS)
+    .flatMap(([code, { http, resp }]) => (http >= 500 ? [publicCode(code as ErrorCode), resp] : []))
+    .filter((code) => code !== 'ERR'),
+)
+
 /** A refused write stays the headline of the console for this long. */
 const RECENT_MS = 30_000
 /** A row is forgotten this long after its last error. */
@@ -53,6 +60,7 @@ export class RefusalLog {
   readonly #clock: Clock
   #rows = new Map<string, RefusedCommand>()
   readonly #totals = new Map<string, { readonly labels: Sample['labels']; value: number }>()
+  readonly #faults = new Map(['http', 'resp', 'text', 'grpc'].map((protocol) => [protocol, { client: 0, server: 0 }]))
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -65,6 +73,8 @@ export class RefusalLog {
   add(refusal: Refusal): void {
     const { protocol, command, code, isRoutine, inScript = false, clientAddress, clientName = '' } = refusal
     this.#count(protocol, refusal.isUnknown ? 'unknown' : command, code)
+    const faults = isRoutine ? undefined : this.#faults.get(protocol)
+    if (faults !== undefined) faults[SERVER_FAULTS.has(code) ? 'server' : 'client']++
     const nowMs = this.#clock.wallMs()
     // Copy the truncated reason, because in V8 a slice would keep the whole text in memory.
     const reason = Buffer.from(refusal.reason.slice(0, MAX_REASON_CHARS)).toString()
@@ -108,6 +118,13 @@ export class RefusalLog {
   /** Errors since the start, by protocol, command and code. */
   get totals(): readonly Sample[] {
     return [...this.#totals.values()]
+  }
+
+  /** Errors since the start that are not routine, by protocol and by whose fault they are. */
+  get faults(): readonly Sample[] {
+    return [...this.#faults].flatMap(([protocol, counts]) =>
+      Object.entries(counts).map(([fault, value]) => ({ labels: { protocol, fault }, value })),
+    )
   }
 
   /** Refused writes since the start. Each cause begins at 0, so a rate includes its first error. */

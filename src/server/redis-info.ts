@@ -20,7 +20,7 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
   const { user, system } = process.cpuUsage()
   const rss = process.memoryUsage.rss()
   // Without a data directory, nothing counts changes. The requests to write come closest.
-  const writes = cache.setsTotal + cache.deletesTotal + cache.otherOperationsTotal
+  const writes = cache.setsTotal + cache.deletesTotal
   const diskStatus = disk?.hasFailed ? 'err' : 'ok'
   return [
     {

@@ -2,12 +2,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { describedAlerts } from '../../scripts/tables/alerts.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
+import { describedMetrics } from '../../scripts/tables/metrics.ts'
 import { Metrics } from '../../src/observability/index.ts'
-import { registerHealthMetrics } from '../../src/server/metrics/health.ts'
-import { registerMissMetrics, registerNodeMetrics, registerSizeMetrics } from '../../src/server/metrics/node.ts'
-import { registerPersistenceMetrics } from '../../src/server/metrics/persistence.ts'
-import { registerProtocolMetrics } from '../../src/server/metrics/protocols.ts'
 
 const test = suite('alerts and dashboard')
 
@@ -23,23 +19,8 @@ interface Sampled {
 
 /** Returns all metric names of a member. */
 async function sampled(): Promise<ReadonlyMap<string, Sampled>> {
-  const nothing = (): never => {
-    throw new Error('a description reads no numbers')
-  }
-  const described = new Metrics('0')
-  registerNodeMetrics(described, new SystemClock(), nothing)
-  registerSizeMetrics(described, { containerLimitBytes: null, targetBytes: 0 })
-  registerMissMetrics(described, nothing, nothing)
-  registerHealthMetrics(described, {
-    role: nothing,
-    protectedShare: nothing,
-    refusedWrites: nothing,
-    nodeRisks: nothing,
-  })
-  registerPersistenceMetrics(described, null, () => 0)
-  registerProtocolMetrics(described, nothing, nothing, nothing)
   const found = new Map<string, Sampled>()
-  for (const { name, kind, labels } of described.list()) {
+  for (const { name, kind, labels } of describedMetrics()) {
     if (kind !== 'histogram') found.set(name, { kind, labels })
     else
       for (const suffix of ['bucket', 'sum', 'count'])
@@ -128,14 +109,6 @@ test('alerts and panels select one release, because a namespace may have several
   const alerts = text('charts/jackdaw/alerts.yaml').replace(/^ {4}\w+: .*$|^#.*$/gm, '')
   for (const [selector] of alerts.matchAll(/jackdaw_[a-z0-9_]+(?:\{[^}]*\})?/g))
     assert.ok(selector.includes('<selector>'), selector)
-})
-
-test('the panel and the alert for errors count the same responses', () => {
-  const routes = (expressions: string) => [...expressions.matchAll(/route!~"([^"]*)"/g)].map(([, route]) => route)
-  const { panels } = JSON.parse(text('charts/jackdaw/dashboards/jackdaw.json'))
-  const panel = panels.find(({ title }: { title: string }) => title === 'HTTP errors')
-  assert.equal(routes(panel.targets[0].expr), routes(alertExpressions()))
-  assert.is(routes(alertExpressions()).length, 2)
 })
 
 test('every panel has its own id', () => {

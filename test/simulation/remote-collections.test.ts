@@ -249,7 +249,7 @@ test('a loop with pcall ends on predictions too', async () => {
   const say = await scene.connect('jackdaw-0')
   await fill(say, 'RPUSH', queue, 300, 50)
   const { node } = scene.run.instance('jackdaw-0')
-  const operations = (): number => node.stats().cache.otherOperationsTotal
+  const operations = (): number => node.stats().cache.setsTotal
   const before = operations()
   const body = "local n = 0 while n < 5000 and redis.pcall('lpop', KEYS[1]) do n = n + 1 end return n"
   assert.is(await say('EVAL', body, '2', queue, other), ':300')

@@ -46,7 +46,7 @@ tests:
               runbook_url: https://example.com/runbooks/cluster.md#jackdawmembermissing
               dashboard_url: https://example.com/d/jackdaw
       - matchRegex: { path: "spec.groups[0].rules[14].expr", pattern: "0.92 \\* .*jackdaw_container_memory_limit_bytes" }
-      - lengthEqual: { path: "spec.groups[0].rules", count: 28 }
+      - lengthEqual: { path: "spec.groups[0].rules", count: 29 }
   - it: has alerts for a partition into equal halves, an emptied cache and restarting pods
     template: templates/prometheusrule.yaml
     set:
@@ -78,7 +78,7 @@ tests:
     set:
       metrics.prometheusRule: { enabled: true, disabled: [JackdawHitRatioLow] }
     asserts:
-      - lengthEqual: { path: "spec.groups[0].rules", count: 27 }
+      - lengthEqual: { path: "spec.groups[0].rules", count: 28 }
   - it: creates a ConfigMap for the sidecar of Grafana
     template: templates/dashboard.yaml
     set:

@@ -1,12 +1,13 @@
 /** Metrics for the alerts that say the same as the verdict of the console. */
 import type { MemberRole } from '../../cache/index.ts'
-import type { Metrics } from '../../observability/index.ts'
+import type { Metrics, Sample } from '../../observability/index.ts'
 import type { NodeRisk } from '../../observability/overview/index.ts'
 
 export interface HealthSources {
   readonly role: () => MemberRole | undefined
   readonly protectedShare: () => number
   readonly refusedWrites: () => Readonly<Record<string, number>>
+  readonly errors: () => readonly Sample[]
   readonly nodeRisks: () => readonly NodeRisk[]
 }
 
@@ -30,6 +31,12 @@ export function registerHealthMetrics(metrics: Metrics, read: HealthSources): vo
     'Writes of clients and scripts that were refused for lack of memory, a working volume, or members.',
     () => Object.entries(read.refusedWrites()).map(([cause, value]) => ({ labels: { cause }, value })),
     ['cause'],
+  )
+  metrics.counter(
+    'jackdaw_errors_total',
+    'Errors of requests and of the commands in scripts, through a fault of the `client` or the `server`. Misses, redirects, failed conditions and the probes of libraries do not count.',
+    read.errors,
+    ['protocol', 'fault'],
   )
   metrics.gauge(
     'jackdaw_node_loss_risk',

@@ -271,11 +271,15 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
 
   counter('gets_total', 'Reads requested by clients of this member.', ({ cache }) => cache.getsTotal)
   counter('hits_total', 'Reads requested by clients of this member that found a value.', ({ cache }) => cache.hitsTotal)
-  counter('sets_total', 'Writes requested by clients of this member.', ({ cache }) => cache.setsTotal)
+  counter(
+    'sets_total',
+    'Writes to values of any type and to their TTLs, requested by clients of this member.',
+    ({ cache }) => cache.setsTotal,
+  )
   counter('deletes_total', 'Deletes requested by clients of this member.', ({ cache }) => cache.deletesTotal)
   counter(
     'other_operations_total',
-    'Other operations on keys requested by clients of this member, such as increments, renames and changes of the time to live.',
+    'Other operations on keys requested by clients of this member, such as leases and OBJECT.',
     ({ cache }) => cache.otherOperationsTotal,
   )
   counter(
