@@ -1,7 +1,8 @@
 # The bundled server and command line on the slim Node image, without node_modules or root.
 # Build: docker build -t jackdaw:dev .
 # The version of Node is that of package.json, because the server uses internal interfaces of Node.
-FROM node:26.10.0-trixie-slim AS build
+# The bundle is the same for all platforms, so this stage needs no emulation.
+FROM --platform=$BUILDPLATFORM node:26.10.0-trixie-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json tsconfig.json ./
 COPY packages/client/package.json packages/client/

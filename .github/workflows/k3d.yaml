@@ -26,6 +26,8 @@ jobs:
           go-version: stable
           cache: false
       - uses: azure/setup-helm@v4
+        with:
+          version: v4.2.0
       - uses: azure/setup-kubectl@v4
         with:
           version: v1.34.3

@@ -18,13 +18,16 @@ jobs:
     permissions:
       contents: read
       packages: write
+      # For npm's trusted publishing.
+      id-token: write
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
           node-version: 24
-          registry-url: https://registry.npmjs.org
       - uses: azure/setup-helm@v4
+        with:
+          version: v4.2.0
       - uses: docker/setup-qemu-action@v3
       - uses: docker/setup-buildx-action@v3
       - uses: docker/login-action@v3
@@ -45,12 +48,21 @@ jobs:
           sudo sed -i 's/^Types: deb$/Types: deb deb-src/' /etc/apt/sources.list.d/ubuntu.sources
           sudo apt-get update
           apt-get source --download-only lua5.1 lua-cjson
+      # npm accepts a package from this workflow only if it names this repository.
+      - run: npm pkg set --workspace packages/client repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: micromamba run -n lua scripts/release.sh "$GITHUB_REF_NAME" "$OWNER/jackdaw" "$RUNNER_TEMP/release" "$RUNNER_TEMP"
+      # Each step skips what is published already, so a failed job can be run again.
       - name: Publish the image
-        run: docker buildx build --platform linux/amd64,linux/arm64 --tag "$OWNER/jackdaw:${GITHUB_REF_NAME#v}" --push .
+        run: |
+          image=$OWNER/jackdaw:${GITHUB_REF_NAME#v}
+          docker buildx imagetools inspect "$image" ||
+            docker buildx build --platform linux/amd64,linux/arm64 --tag "$image" --push .
       - name: Publish the chart
-        run: helm push "$RUNNER_TEMP/release/jackdaw-${GITHUB_REF_NAME#v}.tgz" "oci://$OWNER/charts"
+        run: |
+          helm show chart "oci://$OWNER/charts/jackdaw" --version "${GITHUB_REF_NAME#v}" ||
+            helm push "$RUNNER_TEMP/release/jackdaw-${GITHUB_REF_NAME#v}.tgz" "oci://$OWNER/charts"
       - name: Publish the client
-        run: npm publish "$RUNNER_TEMP/release/jackdaw-client-${GITHUB_REF_NAME#v}.tgz"
-        env:
-          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
+        working-directory: ${{ runner.temp }}/release
+        run: |
+          test -n "$(npm view "jackdaw-client@${GITHUB_REF_NAME#v}" version)" ||
+            npm publish "./jackdaw-client-${GITHUB_REF_NAME#v}.tgz"

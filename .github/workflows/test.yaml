@@ -20,6 +20,8 @@ jobs:
           node-version: 24
           cache: npm
       - uses: azure/setup-helm@v4
+        with:
+          version: v4.2.0
       - uses: actions/setup-go@v5
         with:
           go-version-file: test/cluster/tools/go.mod
@@ -34,3 +36,22 @@ jobs:
       - run: npm ci
       - run: npm run check
       - run: npm test -- --tier ci
+
+  # The first commands of the README, in the shell of macOS.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    defaults:
+      run:
+        shell: zsh -ef {0}
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: npm ci && npm test
+      - name: Start a member
+        run: |
+          npm start &
+          curl -sSf --retry 60 --retry-delay 1 --retry-all-errors -d '{"a":1}' http://127.0.0.1:8080/set
+          test "$(node bin/jackdaw.js get a)" = 1

@@ -39,7 +39,7 @@ test('V8 accepts the flags, and runs the kind of collection that the server asks
 
 test('every stage of the image has the version of Node.js that the tests run on', () => {
   const { devDependencies } = JSON.parse(read('package.json')) as { devDependencies: Record<string, string> }
-  const images = [...read('Dockerfile').matchAll(/^FROM (\S+)/gm)].map(([, image]) => image)
+  const images = [...read('Dockerfile').matchAll(/^FROM (?:--\S+ )?(\S+)/gm)].map(([, image]) => image)
   assert.equal([...new Set(images)], [`node:${devDependencies['node']}-trixie-slim`])
 })
 
