@@ -149,7 +149,7 @@ ${names.map((_, i) => `  curl http://${HOST}:${basePort + i}/get/xyz-1`).join('\
 
 Console: http://${HOST}:${basePort}/console. Each further member uses the next port of each protocol.
 Process IDs, to stop or kill a member: ${names.map((name, i) => `${name} ${children[i]?.pid}`).join(', ')}.
-Metrics: http://${HOST}:${firstPort('admin')}/metrics. Ctrl-C stops all nodes.`)
+Metrics: http://${HOST}:${firstPort('admin')}/metrics. Ctrl-C stops all members.`)
 }
 
 async function answers(port: number): Promise<boolean> {
