@@ -17,10 +17,10 @@ import { clientMemory } from '../support/client-memory.ts'
 import { FakeCache } from '../support/fake-cache.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'
-import { missing, skipIf } from '../support/skip.ts'
+import { missingOpenssl, skipIf } from '../support/skip.ts'
 import { until } from '../support/until.ts'
 
-const test = skipIf(missing('openssl'), suite('connections/client-tls'))
+const test = skipIf(missingOpenssl(), suite('connections/client-tls'))
 
 let ca: TestCa
 let otherCa: TestCa

@@ -10,7 +10,7 @@ import { COMMANDS, commandPermissions, type RespServer } from '../../src/protoco
 import { accessWith, INDEX } from '../support/access.ts'
 import { localCache } from '../support/local-cache.ts'
 import { RawClient } from '../support/raw-resp.ts'
-import { RedisServer, redisVersion } from '../support/redis-server.ts'
+import { missingRedis7, RedisServer } from '../support/redis-server.ts'
 import { respClient } from '../support/resp-server.ts'
 import { skipIf } from '../support/skip.ts'
 
@@ -59,10 +59,7 @@ interface Context {
   port: number
 }
 
-const test = skipIf(
-  redisVersion()?.includes('v=7.0') ? null : 'redis-server 7.0 is not installed',
-  suite<Context>('integration: ACL rules as in Redis'),
-)
+const test = skipIf(missingRedis7(), suite<Context>('integration: ACL rules as in Redis'))
 
 test.before(async (context) => {
   context.redis = await RedisServer.start()

@@ -12,11 +12,11 @@ import { JackdawClient } from '../../packages/client/src/index.ts'
 import { GrpcClient } from '../protocols/grpc/grpc-client.ts'
 import { TestCa } from '../support/certificates.ts'
 import { kill, type LoneMember, startLoneMember, stop } from '../support/lone-member.ts'
-import { missing, skipIf } from '../support/skip.ts'
+import { missing, missingOpenssl, skipIf } from '../support/skip.ts'
 import { PATIENCE_MS, PATIENT_CLIENT, until } from '../support/until.ts'
 import { jackdaw } from './cli/command-line.ts'
 
-const test = skipIf(missing('openssl', 'curl', 'redis-cli'), suite('integration/tls'))
+const test = skipIf(missingOpenssl() ?? missing('curl', 'redis-cli'), suite('integration/tls'))
 
 let ca: TestCa
 let member: LoneMember

@@ -4,9 +4,9 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { parseCertificate } from '../../src/lib/certificate.ts'
 import { type CertificateFiles, TestCa } from '../support/certificates.ts'
-import { missing, skipIf } from '../support/skip.ts'
+import { missingOpenssl, skipIf } from '../support/skip.ts'
 
-const test = skipIf(missing('openssl'), suite('certificate'))
+const test = skipIf(missingOpenssl(), suite('certificate'))
 
 const DAY_MS = 86_400_000
 const read = (path: string): string => readFileSync(path, 'utf8')

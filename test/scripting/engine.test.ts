@@ -5,9 +5,9 @@ import type { ExclusiveDatabase } from '../../src/scripting/exclusive-script.ts'
 import { parseScript, type ScriptClient, ScriptEngine, type ScriptInput } from '../../src/scripting/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { encodeCommand, RawClient } from '../support/raw-resp.ts'
-import { RedisServer } from '../support/redis-server.ts'
+import { missingRedis7, RedisServer } from '../support/redis-server.ts'
 import { rounds } from '../support/rounds.ts'
-import { missing, skipIf } from '../support/skip.ts'
+import { skipIf } from '../support/skip.ts'
 import { SCRIPTS } from './scripts.ts'
 
 const KEYS = [Buffer.from('k1'), Buffer.from('k2')]
@@ -349,7 +349,7 @@ function inScript(reply: Buffer): Buffer {
     : reply
 }
 
-const withRedis = skipIf(missing('redis-server'), test)
+const withRedis = skipIf(missingRedis7(), test)
 
 for (const protocol of [2, 3] as const) {
   withRedis(`${SCRIPTS.length} scripts are answered as by Redis, in RESP${protocol}`, async () => {

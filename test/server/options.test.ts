@@ -16,7 +16,7 @@ import { TestCa } from '../support/certificates.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { call, raw } from '../support/http-client.ts'
 import { RawClient } from '../support/raw-resp.ts'
-import { missing, NOT_LINUX, skipIf } from '../support/skip.ts'
+import { missingOpenssl, NOT_LINUX, skipIf } from '../support/skip.ts'
 import { podFlags, Servers } from './harness.ts'
 
 const test = suite('server: options')
@@ -237,7 +237,7 @@ test('without a login, a browser at a public name needs an allowed host and no p
   assert.is(await statusOf('--allowed-hosts=b.example.com'), 403)
 })
 
-skipIf(missing('openssl'), test)('each port follows its own option for TLS, and a renewed certificate', async () => {
+skipIf(missingOpenssl(), test)('each port follows its own option for TLS, and a renewed certificate', async () => {
   await using servers = new Servers()
   servers.clock.advance(Date.now() + 3_600_000 - servers.clock.wallMs())
   const ca = new TestCa()

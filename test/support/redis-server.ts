@@ -10,12 +10,17 @@ import { PATIENCE_MS } from './until.ts'
 const ASK_AGAIN_MS = 20
 
 /** Returns the output of `redis-server --version`, or `null` if it is not installed. */
-export function redisVersion(): string | null {
+function redisVersion(): string | null {
   try {
     return execFileSync('redis-server', ['--version'], { encoding: 'utf8' }).trim()
   } catch {
     return null
   }
+}
+
+/** Returns a reason to skip comparisons whose results differ between the versions of Redis. */
+export function missingRedis7(): string | null {
+  return redisVersion()?.includes('v=7.0.') ? null : 'redis-server 7.0 is not installed'
 }
 
 export class RedisServer {

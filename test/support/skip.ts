@@ -1,4 +1,5 @@
 /** Tests that need more than Node.js. If the machine lacks it, they are reported as skipped. */
+import { spawnSync } from 'node:child_process'
 import { accessSync, constants } from 'node:fs'
 import { delimiter, resolve } from 'node:path'
 import type { Callback, Test } from 'uvu'
@@ -30,6 +31,14 @@ function isExecutable(path: string): boolean {
 export function missing(...programs: readonly string[]): string | null {
   const name = programs.find((program) => findProgram(program) === null)
   return name === undefined ? null : `${name} is not installed`
+}
+
+/**
+ * Returns a reason to skip without OpenSSL 3. On macOS, `openssl` is LibreSSL, with other options.
+ */
+export function missingOpenssl(): string | null {
+  const { stdout } = spawnSync('openssl', ['version'])
+  return /^OpenSSL [3-9]/.test(String(stdout)) ? null : 'OpenSSL 3 is not installed'
 }
 
 /** A reason to skip tests that use `/proc` or `/dev/full`, or `null`. */

@@ -15,7 +15,7 @@ import { GrpcStreams } from '../../src/transport/grpc.ts'
 import { StreamSecurity } from '../../src/transport/stream-security.ts'
 import type { MessageStream } from '../../src/transport/transport.ts'
 import { TestCa } from '../support/certificates.ts'
-import { missing, skipIf } from '../support/skip.ts'
+import { missingOpenssl, skipIf } from '../support/skip.ts'
 import { until } from '../support/until.ts'
 
 const test = suite('stream-security')
@@ -194,7 +194,7 @@ test('a recorded connection that is repeated delivers nothing', async () => {
   server.close()
 })
 
-const withOpenssl = skipIf(missing('openssl'), test)
+const withOpenssl = skipIf(missingOpenssl(), test)
 
 withOpenssl('a TLS session cannot be resumed, because it would outlive its key', async () => {
   const echo = await new Echo(security([OLD])).listen()

@@ -12,7 +12,7 @@ import { SystemClock } from '../../../src/lib/clock.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { TestCa } from '../../support/certificates.ts'
 import { localCache } from '../../support/local-cache.ts'
-import { missing, skipIf } from '../../support/skip.ts'
+import { missingOpenssl, skipIf } from '../../support/skip.ts'
 import { until } from '../../support/until.ts'
 import { bulks, type Client, HeldCache, type Running, serversOf } from './harness.ts'
 
@@ -136,7 +136,7 @@ test('replies and messages stay intact until a slow client has read them', async
   await readSlowly(await start())
 })
 
-skipIf(missing('openssl'), test)('replies and messages stay intact over TLS', async () => {
+skipIf(missingOpenssl(), test)('replies and messages stay intact over TLS', async () => {
   const ca = new TestCa()
   const { cert, key } = ca.issue('member')
   const texts = [cert, key, ca.file].map((path) => readFileSync(path, 'utf8'))

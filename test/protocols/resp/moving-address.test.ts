@@ -9,12 +9,12 @@ import { movingAddressFor } from '../../../src/protocols/resp/moving-address.ts'
 import { TestCa } from '../../support/certificates.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { RawClient } from '../../support/raw-resp.ts'
-import { missing, skipIf } from '../../support/skip.ts'
+import { missingOpenssl, skipIf } from '../../support/skip.ts'
 import { until } from '../../support/until.ts'
 import { serversOf } from './harness.ts'
 
 const test = suite('protocols/resp/moving-address')
-const tlsTest = skipIf(missing('openssl'), test)
+const tlsTest = skipIf(missingOpenssl(), test)
 const start = serversOf(test)
 
 const ASK = 'CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type'
