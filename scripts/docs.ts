@@ -5,6 +5,8 @@
  * - A source path in backticks is the end of the path of a file or folder.
  * - A page that any file names by its path from the root exists.
  * - Each page of the documentation is reachable from the index.
+ * - A block of shell commands can be pasted into zsh, whose prompt has no comments, and which
+ *   refuses a pattern that matches no file.
  *
  * Links to other hosts are not checked, so the script needs no network.
  */
@@ -20,12 +22,15 @@ const SOURCE_FILE = /^[\w.][\w./-]*\.(?:ts|tsx|mjs|proto|sh|wasm|md)$/
 const SOURCE_FOLDER = /^(?:(?:src|packages|test|bench|scripts|charts|examples|proto)\/[\w./-]*|(?:[\w-]+\/)+)$/
 /** Not after a slash, which would make it a part of a URL or an HTTP route. */
 const PAGE_PATH = /(?<![\w/])docs\/[\w./#-]*\w/g
+const QUOTED = /'[^']*'|"[^"]*"/g
+const COMMENT_OR_PATTERN = /(?<=^|\s)#.*|\S*[\w/][?[]\S*/g
 
 interface Page {
   readonly anchors: Set<string>
   /** Relative links and images, as paths from the root with their anchors. */
   readonly targets: string[]
   readonly codeSpans: string[]
+  readonly shellBlocks: string[]
 }
 
 /**
@@ -61,17 +66,22 @@ export function documentationProblems(files: ReadonlyMap<string, string>): strin
       const isPath = SOURCE_FILE.test(span) || SOURCE_FOLDER.test(span)
       if (isPath && !endsAPath(span)) problems.add(`${path}: ${span} does not exist`)
     }
+    for (const block of page.shellBlocks) {
+      for (const text of block.replace(QUOTED, "''").match(COMMENT_OR_PATTERN) ?? [])
+        problems.add(`${path}: ${text} cannot be pasted into zsh`)
+    }
     if (path.startsWith('docs/') && !reachable.has(path)) problems.add(`${path}: not reachable from ${INDEX}`)
   }
   return [...problems]
 }
 
 function parse(path: string, text: string): Page {
-  const page: Page = { anchors: new Set(), targets: [], codeSpans: [] }
+  const page: Page = { anchors: new Set(), targets: [], codeSpans: [], shellBlocks: [] }
   const slugger = new Slugger()
   void marked.walkTokens(marked.lexer(text), (token) => {
     if (token.type === 'heading') page.anchors.add(slugger.slug(plainText(token)))
     if (token.type === 'codespan') page.codeSpans.push(token.text)
+    if (token.type === 'code' && token.lang === 'sh') page.shellBlocks.push(token.text)
     if ((token.type === 'link' || token.type === 'image') && !URL_WITH_SCHEME.test(token.href)) {
       const href = decodeURI(token.href).replace(/\/(?=#|$)/, '')
       page.targets.push(href.startsWith('#') ? path + href : posix.join(posix.dirname(path), href))

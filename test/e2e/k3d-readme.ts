@@ -11,7 +11,7 @@ const BLOCK_TIMEOUT_MS = 900_000
 process.chdir(fileURLToPath(new URL('../../', import.meta.url)))
 let output = ''
 for (const block of sectionBlocks('README.md', 'On k3d')) {
-  console.log(block)
+  console.log(block.commands)
   const printed = await run('bash', ['-c', `exec 2>&1\n${checkedScript(block)}`], { timeoutMs: BLOCK_TIMEOUT_MS })
   console.log(printed)
   output += printed

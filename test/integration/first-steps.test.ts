@@ -23,16 +23,16 @@ const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const SERVER = /npm start|npm run cluster/
 
 for (const page of ['README.md', 'docs/start/local.md']) {
-  test(`the commands of ${page} print what their comments say`, async () => {
+  test(`the commands of ${page} print what the page says`, async () => {
     const blocks = shellBlocks(page, 'machine')
-    assert.ok(blocks.some((block) => block.includes('curl')))
+    assert.ok(blocks.some(({ output }) => output !== ''))
     const network = new Network(1)
     const cwd = checkout()
     const [ip = '', ...bash] = [...network.on(0), 'bash', '-c']
     let stop = async (): Promise<void> => {}
     try {
       for (const block of blocks) {
-        const server = SERVER.exec(block)?.[0]
+        const server = SERVER.exec(block.commands)?.[0]
         if (server === undefined) await promisify(execFile)(ip, [...bash, checkedScript(block)], { cwd })
         else {
           await stop()

@@ -36,7 +36,16 @@ test('a missing file, image or anchor is reported, also in a table and across li
 })
 
 test('a code block has neither links nor headings', () => {
-  assert.equal(problems('```sh\n# comment\n[a](b.md)\n```\n[c](#comment)'), [`${PAGE}: ${PAGE}#comment does not exist`])
+  assert.equal(problems('```python\n# comment\n[a](b.md)\n```\n[c](#comment)'), [
+    `${PAGE}: ${PAGE}#comment does not exist`,
+  ])
+})
+
+test('a block for the shell has no comment and no unquoted pattern', () => {
+  const inBlock = (line: string): string[] => problems(`\`\`\`sh\n${line}\n\`\`\``)
+  assert.equal(inBlock(`curl 'host/?a=1' -d "a # b"`), [])
+  for (const text of ['# one', 'host/?a=1', 'hosts[0]=a'])
+    assert.equal(inBlock(`curl ${text}`), [`${PAGE}: ${text} cannot be pasted into zsh`])
 })
 
 test('a source path in backticks must be the end of an existing path', () => {

@@ -4,15 +4,19 @@ import { readFileSync } from 'node:fs'
 /** What a block needs. `test/containers/run.sh` has the commands of `docker run`. */
 type Place = 'machine' | 'kubernetes' | 'docker'
 
-const EXPECT = `expect() { [ "$1" = "$2" ] || { echo "the output is $1, not $2" >&2; exit 1; }; }`
+export interface ShellBlock {
+  readonly commands: string
+  /** From the block of `text` directly below the commands. Empty if there is none. */
+  readonly output: string
+}
 
 /** `page` is a path from the root of the repository. */
-export function shellBlocks(page: string, place: Place): string[] {
+export function shellBlocks(page: string, place: Place): ShellBlock[] {
   return blocksOf(read(page)).filter((block) => placeOf(block) === place)
 }
 
 /** The blocks between a heading and the next one. Throws if there are none. */
-export function sectionBlocks(page: string, heading: string): string[] {
+export function sectionBlocks(page: string, heading: string): ShellBlock[] {
   const section = read(page)
     .split(/^##+ /m)
     .find((text) => text.startsWith(`${heading}\n`))
@@ -28,22 +32,27 @@ export function requireFortioSuccess(output: string): void {
 }
 
 /**
- * Returns a script for bash. It fails if a command fails, or if its output differs from the comment
- * after it.
+ * Returns a script for bash. It fails if a command fails, or if the standard output does not end
+ * with that of the block. White space is ignored.
  */
-export function checkedScript(block: string): string {
-  return `set -e\n${EXPECT}\n${block.replace(/^(\S.*?) +# (.*)$/gm, `expect "$$($1)" '$2'`)}`
+export function checkedScript({ commands, output }: ShellBlock): string {
+  if (output === '') return `set -e\n${commands}`
+  return `set -e
+printed=$(set -e\n${commands})
+[[ $(tr -d '[:space:]' <<<"$printed") == *'${output.replace(/\s/g, '')}' ]] ||
+  { echo "unexpected output: $printed" >&2; exit 1; }`
 }
 
 function read(page: string): string {
   return readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8')
 }
 
-function blocksOf(text: string): string[] {
-  return [...text.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, block = '']) => block)
+function blocksOf(text: string): ShellBlock[] {
+  const matches = text.matchAll(/^```sh\n(.*?)^```\n(?:\n```text\n(.*?)^```)?/gms)
+  return Array.from(matches, ([, commands = '', output = '']) => ({ commands, output }))
 }
 
-function placeOf(block: string): Place {
-  if (/^(kubectl|helm) /m.test(block)) return 'kubernetes'
-  return /^(docker|k3d) /m.test(block) ? 'docker' : 'machine'
+function placeOf({ commands }: ShellBlock): Place {
+  if (/^(kubectl|helm) /m.test(commands)) return 'kubernetes'
+  return /^(docker|k3d) /m.test(commands) ? 'docker' : 'machine'
 }

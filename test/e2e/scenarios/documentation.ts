@@ -5,7 +5,7 @@
  */
 
 import { fileURLToPath } from 'node:url'
-import { checkedScript, requireFortioSuccess, shellBlocks } from '../../support/shell-blocks.ts'
+import { checkedScript, requireFortioSuccess, type ShellBlock, shellBlocks } from '../../support/shell-blocks.ts'
 import { run } from '../command.ts'
 import type { Context, Scenario } from '../scenario.ts'
 
@@ -24,8 +24,8 @@ export const documentedCommands: Scenario = {
       for (const block of shellBlocks('README.md', 'kubernetes')) said += await runBlock(context, block)
       requireFortioSuccess(said)
     } finally {
-      await runBlock(context, 'helm uninstall jackdaw --wait --ignore-not-found')
-      await runBlock(context, 'kubectl delete -f deploy.yaml --ignore-not-found')
+      await runBlock(context, { commands: 'helm uninstall jackdaw --wait --ignore-not-found', output: '' })
+      await runBlock(context, { commands: 'kubectl delete -f deploy.yaml --ignore-not-found', output: '' })
     }
     // The blocks are alternatives.
     for (const block of shellBlocks('docs/start/kubernetes.md', 'kubernetes'))
@@ -33,10 +33,12 @@ export const documentedCommands: Scenario = {
   },
 }
 
-function runBlock({ settings }: Context, block: string): Promise<string> {
-  const adapted = block
+function runBlock({ settings }: Context, block: ShellBlock): Promise<string> {
+  const commands = block.commands
     .replace(/^(fortio .*)http:\/\/localhost:8080\//m, `${settings.loadPrefix} $1${settings.loadUrl}`)
     .replace(/^(curl .*)http:\/\/localhost:8080\//gm, `$1${settings.ingressUrl}`)
     .replace(/image\.repository=\S+/, 'image.repository=jackdaw,image.tag=dev')
-  return run('bash', ['-c', `exec 2>&1; cd '${ROOT}'\n${checkedScript(adapted)}`], { timeoutMs: BLOCK_TIMEOUT_MS })
+  return run('bash', ['-c', `exec 2>&1; cd '${ROOT}'\n${checkedScript({ ...block, commands })}`], {
+    timeoutMs: BLOCK_TIMEOUT_MS,
+  })
 }
