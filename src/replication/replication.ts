@@ -267,6 +267,14 @@ export class Replication {
     return this.#replicas.overflowsBacklog(slot, bytes)
   }
 
+  needsNewCopy(slot: number, all: boolean): boolean {
+    return this.#replicas.needsNewCopy(slot, all)
+  }
+
+  newCopiesTake(slot: number, keys: readonly Buffer[], mayUseOthers: boolean): boolean {
+    return this.#replicas.newCopiesTake(slot, keys, mayUseOthers)
+  }
+
   get hasReplicaOverLimit(): boolean {
     return this.#replicas.isAnyOverLimit
   }

@@ -63,6 +63,31 @@ export class Executor {
     return keptBytes
   }
 
+  /**
+   * Whether operations must wait before they are executed, because the replica that has to confirm
+   * them lacks a large value that they change, and cannot get it now.
+   */
+  awaitsReplica(list: readonly Operation[], slot: number): boolean {
+    if (!this.#needsNewCopy(slot, strongestAck(list))) return false
+    const changes = list.filter(({ code }) => code !== Op.Set && code !== Op.Delete && operationRow(code)?.writes)
+    const keys = changes.map((operation) => operation.keyBytes())
+    return !this.#ownership.newCopiesTake(slot, keys, false)
+  }
+
+  /** Like `awaitsReplica`, for one operation. Usually allocates nothing. */
+  oneAwaitsReplica(operation: Operation, slot: number): boolean {
+    return this.#needsNewCopy(slot, operation.ack) && this.awaitsReplica([operation], slot)
+  }
+
+  /** Like `awaitsReplica`, for a script or transaction. It may change more than its `keys`. */
+  functionAwaitsReplica(keys: readonly Buffer[], slot: number, ack: AckMode): boolean {
+    return this.#needsNewCopy(slot, ack) && !this.#ownership.newCopiesTake(slot, keys, true)
+  }
+
+  #needsNewCopy(slot: number, ack: AckMode): boolean {
+    return ack !== AckMode.Local && this.#ownership.needsNewCopy(slot, ack === AckMode.All)
+  }
+
   get #refusesWrites(): boolean {
     return this.#ownership.refusesWrites || this.#gate.refuses
   }

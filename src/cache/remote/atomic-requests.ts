@@ -121,6 +121,7 @@ export class AtomicRequests {
       timing,
       writes: true,
       needsDisk: !isReadOnly,
+      awaitsReplica: () => this.#executor.functionAwaitsReplica(keys, slot, ack),
       isIdempotent: false,
       possiblyApplied: false,
       requester,
@@ -232,7 +233,8 @@ export class AtomicRequests {
     }
     const fail = this.#router.refusal(slot, respond)
     const bytes = bytesOf(keys) + body.length
-    return { slot, bytes, needsDisk: !call.isReadOnly, timing, execute, fail }
+    const awaitsReplica = (): boolean => this.#executor.functionAwaitsReplica(keys, slot, ack as AckMode)
+    return { slot, bytes, needsDisk: !call.isReadOnly, timing, awaitsReplica, execute, fail }
   }
 }
 

@@ -41,6 +41,7 @@ import {
   UNREACHABLE_AFTER_MS,
 } from '../options.ts'
 import type { DigestCheck } from '../stream/frames.ts'
+import { isLarge, nameOf } from '../stream/large-values.ts'
 import { ReplicaState, ReplicationSender } from '../stream/sender.ts'
 import { AssignmentCache } from './assignment.ts'
 import { Snapshots, type SnapshotTotals } from './snapshots.ts'
@@ -83,6 +84,33 @@ export class Replicas {
 
   overflowsBacklog(slot: number, bytes: number): boolean {
     return this.#senders.values().some((sender) => sender.slots.has(slot) && sender.overflowsWith(bytes))
+  }
+
+  /** See `SlotOwnership.needsNewCopy`. */
+  needsNewCopy(slot: number, all: boolean): boolean {
+    let hasNewCopy = false
+    for (const sender of this.of(slot)) {
+      if (sender.state(slot) !== ReplicaState.InSync) hasNewCopy = true
+      else if (!all && sender.isOpen && !sender.isSilent && !sender.isLeaving) return false
+    }
+    return hasNewCopy
+  }
+
+  /** See `SlotOwnership.newCopiesTake`. */
+  newCopiesTake(slot: number, keys: readonly Buffer[], mayUseOthers: boolean): boolean {
+    const found = new Entry()
+    const sizes = new Map<string, number>()
+    for (const key of keys)
+      if (this.#context.store.peek(key, 0, key.length, found, slot) && isLarge(found))
+        sizes.set(nameOf(found), found.bytes)
+    return this.of(slot).every((sender) => {
+      if (!sender.incompleteSlots.has(slot) || !sender.isReachable) return true
+      let bytes = 0
+      for (const [name, size] of sizes) if (!sender.largeValues.of(slot).has(name)) bytes += size
+      if (bytes === 0) return !mayUseOthers || sender.hasRoomFor(0)
+      // The replica may be about to report that it is in sync, as after a planned transfer.
+      return sender.hasReadStateFrame(slot) && sender.hasRoomFor(bytes)
+    })
   }
 
   get isAnyCongested(): boolean {

@@ -23,6 +23,7 @@ import {
   SNAPSHOT_MESSAGE_BYTES,
   SNAPSHOT_WINDOW_PARTS,
 } from '../options.ts'
+import { isLarge, nameOf } from '../stream/large-values.ts'
 import { ReplicaState, type ReplicationSender } from '../stream/sender.ts'
 
 /** The bytes and entries that this member has sent in snapshots to all members. */
@@ -95,6 +96,10 @@ export class Snapshots {
     if (this.#jobs.size === 0 || this.#partsInFlight >= SNAPSHOT_WINDOW_PARTS) return
     // A part has at least one entry, and two of the largest would overflow the backlog.
     if (this.#bytesInFlight >= CONGESTED_BYTES) return
+    if (!this.#sender.hasRoomFor(0)) {
+      this.#continueLater()
+      return
+    }
     const bytesBefore = this.#totals.bytes
     if (!this.#writePart()) {
       // Send a heartbeat, because the replica's acknowledgement will tell whether it has free
@@ -109,9 +114,17 @@ export class Snapshots {
     this.#sender.onAllAcknowledged(() => {
       this.#partsInFlight--
       this.#bytesInFlight -= bytes
-      this.#continueSoon()
+      // Writes that wait for room in the stream get their turn between two large values.
+      if (bytes >= CONGESTED_BYTES) this.#continueLater()
+      else this.#continueSoon()
     })
     this.#continueSoon()
+  }
+
+  /** A large value counts only when it is acknowledged, because the replica may decline it. */
+  #noteOnArrival(slot: number, name: string): void {
+    const names = this.#sender.largeValues.of(slot)
+    this.#sender.onAllAcknowledged((arrival) => arrival === 'held' && names.add(name))
   }
 
   /** Writes the next part of the snapshots into the stream. Returns false if it has to wait. */
@@ -139,6 +152,7 @@ export class Snapshots {
         const add = (entry: Entry, accessMark: number): boolean => {
           frames.snapshotEntry(entry, accessMark)
           sender.memory.add(store.bytesFor(entry))
+          if (isLarge(entry)) this.#noteOnArrival(job.slot, nameOf(entry))
           entries++
           bytes += entry.bytes
           return !isFull()

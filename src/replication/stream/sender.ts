@@ -36,11 +36,11 @@ import {
   MAX_SNAPSHOT_RETRY_MS,
   SETTLE_MS,
   SILENT_MS,
-  SNAPSHOT_MESSAGE_BYTES,
   SNAPSHOT_RETRY_MS,
   STREAM_WINDOW_BYTES,
 } from '../options.ts'
 import { decodeAck, FrameWriter, heartbeat, type Progress, type ReplicaStatus } from './frames.ts'
+import { isLarge, LargeValues, nameOf } from './large-values.ts'
 import { type Growth, ReplicaMemory } from './replica-memory.ts'
 import { SlotNumbers } from './slot-numbers.ts'
 
@@ -183,6 +183,7 @@ export class ReplicationSender {
    * in sync. The replica has these values now, so later writes to these keys can be sent as deltas.
    */
   readonly #sentWhole = new Set<string>()
+  readonly largeValues = new LargeValues()
   /**
    * The slots of which this member has just stopped being primary. Some writes to these slots may
    * still be waiting for the replica's acknowledgement, and must be failed.
@@ -409,6 +410,7 @@ export class ReplicationSender {
     this.inSyncSlots.setRange(from, to, state === ReplicaState.InSync)
     if (state === ReplicaState.InSync) this.#failedSnapshots.fill(0, from, to)
     if (state !== ReplicaState.InSync && this.#sentWhole.size > 0) this.#sentWhole.clear()
+    this.largeValues.stateChanged(from, to, state > ReplicaState.Streaming && state < ReplicaState.InSync)
     if (before === ReplicaState.NotReplicated || before === ReplicaState.InSync)
       this.#followedMs.fill(this.#clock.now(), from, to)
     this.#states.fill(state, from, to)
@@ -417,18 +419,27 @@ export class ReplicationSender {
 
   /**
    * Whether to send a write as a delta. A replica that is not in sync may lack the previous
-   * version, so the first write of each key is sent whole. A large value that would congest the
-   * stream is left to the snapshot instead. Until it arrives, the replica refuses its deltas.
+   * version, so the first write of each key is sent whole. A large value that does not fit into the
+   * backlog is left to a later write or the snapshot, and the replica refuses the delta. Writes
+   * that need this replica avoid that with `hasRoomFor`.
    */
   sendsDelta(entry: Entry, slot: number): boolean {
     if (this.#states[slot] === ReplicaState.InSync) return true
-    const { key, keyStart, keyEnd, bytes } = entry
-    if (bytes > SNAPSHOT_MESSAGE_BYTES && this.backlogBytes + bytes > STREAM_WINDOW_BYTES) return true
-    const name = key.toString('latin1', keyStart, keyEnd)
-    if (this.#sentWhole.has(name)) return true
-    if (this.#sentWhole.size >= MAX_SENT_WHOLE) this.#sentWhole.clear()
-    this.#sentWhole.add(name)
+    if (isLarge(entry) && this.backlogBytes + entry.bytes > MAX_BACKLOG_BYTES - CONGESTED_BYTES) return true
+    const sent = isLarge(entry) ? this.largeValues.of(slot) : this.#sentWhole
+    const name = nameOf(entry)
+    if (sent.has(name)) return true
+    if (sent.size >= MAX_SENT_WHOLE) sent.clear()
+    sent.add(name)
     return false
+  }
+
+  /**
+   * Whether whole values of this total size may be added now. If the result is true for 0, any one
+   * collection fits. The backlog keeps one window free for the writes that follow.
+   */
+  hasRoomFor(bytes: number): boolean {
+    return this.backlogBytes <= Math.min(STREAM_WINDOW_BYTES, MAX_BACKLOG_BYTES - STREAM_WINDOW_BYTES - bytes)
   }
 
   /**
@@ -711,9 +722,14 @@ export class ReplicationSender {
     // The report may say that the replica now has a different primary for a slot, and writes to
     // that slot must then fail instead of being confirmed.
     if (ack.status !== null && ack.epoch === this.#epoch) this.#onStatus(ack.sequence, ack.status)
-    for (const slot of ack.refused ?? []) this.#followedMs.fill(this.lastAckMs, slot, slot + 1)
-    for (const slot of ack.declined ?? [])
+    for (const slot of ack.refused ?? []) {
+      this.#followedMs.fill(this.lastAckMs, slot, slot + 1)
+      this.largeValues.refused(slot)
+    }
+    for (const slot of ack.declined ?? []) {
+      this.largeValues.declined(slot)
       if (this.state(slot) === ReplicaState.SendingSnapshot) this.snapshotFailed(slot)
+    }
     if (ack.refused || ack.declined) this.#sentWhole.clear()
     this.#release(sequence, ack.refused ?? null)
     this.#pump()

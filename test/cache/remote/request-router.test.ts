@@ -4,7 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ExpiryMode, Op } from '../../../src/cache/operation.ts'
+import { AckMode, ExpiryMode, Op } from '../../../src/cache/operation.ts'
 import { LONG_TURN_MS, QUEUE_RETRY_MS } from '../../../src/cache/options.ts'
 import { encodeRequest, ResponseStatus } from '../../../src/cache/remote/operation-messages.ts'
 import { CallKind } from '../../../src/generated/peer.ts'
@@ -26,6 +26,18 @@ test('a local operation is executed synchronously', () => {
   assert.equal(b.run(Op.Delete, 'k'), { outcome: 'existed', times: 1 })
   assert.equal(b.get('k'), { outcome: 'miss', times: 1 })
   assert.equal(network.log, [])
+})
+
+test('a write that a new replica cannot take waits alone, and fails without an effect', () => {
+  const { b, clock } = trio()
+  b.needsNewCopy = () => true
+  b.newCopiesTake = (_slot, keys) => !keys.map(String).includes('{k}large')
+  const large = b.run(Op.Append, '{k}large', 'v', { ack: AckMode.Replica })
+  assert.is(b.set('k', 'v').outcome, 'new')
+  clock.advance(TIMEOUT_MS - 1)
+  assert.is(large.outcome, 'pending')
+  clock.advance(100)
+  assert.equal([large, b.get('{k}large').outcome], [{ outcome: 'TRY_AGAIN', times: 1 }, 'miss'])
 })
 
 test('an operation for another primary is executed there', () => {
