@@ -19,6 +19,11 @@ export interface Clock {
    */
   cachedNow(): number
   /**
+   * The CPU time of this thread in ms, accurate to a few ms. It does not advance while the process
+   * is suspended or throttled. About as cheap as `now()`.
+   */
+  cpuMs(): number
+  /**
    * Milliseconds since 1970 by the wall clock of this machine, which may be changed. Use the hybrid
    * logical clock for times that several members compare.
    */
@@ -71,6 +76,9 @@ export function untilNext(clock: Clock, periodMs: number): number {
  */
 const MAX_TIMER_MS = 2 ** 31 - 1
 
+/** The CPU time needs a system call. For this long after one, the thread is assumed to run. */
+const CPU_SAMPLE_MS = 1
+
 const RESOLVED = Promise.resolve()
 
 /** The clock of the machine. Its timers do not keep the process running. */
@@ -78,6 +86,8 @@ export class SystemClock implements Clock {
   readonly queue: RequestQueue = new RoundRobinQueue(this)
   #cachedNow = 0
   #fresh = false
+  #sampledCpuMs = 0
+  #sampledAtMs = Number.NEGATIVE_INFINITY
   // Invalidates the cached time. It runs as a microtask, after the current callback of the event
   // loop.
   readonly #expire = (): void => {
@@ -97,6 +107,15 @@ export class SystemClock implements Clock {
       void RESOLVED.then(this.#expire)
     }
     return this.#cachedNow
+  }
+
+  cpuMs(): number {
+    const nowMs = performance.now()
+    if (nowMs - this.#sampledAtMs >= CPU_SAMPLE_MS) {
+      this.#sampledAtMs = nowMs
+      this.#sampledCpuMs = threadCpuNs() / 1e6
+    }
+    return this.#sampledCpuMs + nowMs - this.#sampledAtMs
   }
 
   wallMs(): number {

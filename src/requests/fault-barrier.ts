@@ -55,6 +55,7 @@ export class FaultBarrier {
     return {
       now: () => clock.now(),
       cachedNow: () => clock.cachedNow(),
+      cpuMs: () => clock.cpuMs(),
       wallMs: () => clock.wallMs(),
       after: (ms, callback) => clock.after(ms, this.around(callback)),
       soon: (callback) => clock.soon(this.around(callback)),

@@ -46,7 +46,7 @@ export interface ScriptEngineOptions {
 
 /**
  * Scripts that are given the same `TimeBudget` share one time limit. The time counts from the
- * moment at which the first of these scripts starts.
+ * moment at which the first of these scripts starts, by `Clock.cpuMs`.
  */
 export interface TimeBudget {
   startedMs: number | null
@@ -81,7 +81,7 @@ export class ScriptEngine {
   #module: WebAssembly.Module | null = null
   /**
    * These three fields describe the script that is running synchronously, in `run` or `check`: the
-   * callback that executes its commands, its user, and its start time.
+   * callback that executes its commands, its user, and its start by `Clock.cpuMs`.
    */
   #call: ScriptHost['call'] = () => NO_BYTES
   #user = ''
@@ -92,7 +92,7 @@ export class ScriptEngine {
     this.#options = options
     this.#maxBytes = Math.max(MIN_MEMORY_BYTES, Math.min(MAX_MEMORY_BYTES, options.memoryBytes ?? MAX_MEMORY_BYTES))
     const isDue = (): boolean => {
-      if (options.clock.now() - this.#startedMs > MAX_BLOCKING_MS) throw new ScriptStopped(TOO_LONG)
+      if (options.clock.cpuMs() - this.#startedMs > MAX_BLOCKING_MS) throw new ScriptStopped(TOO_LONG)
       return false
     }
     this.#host = {
@@ -130,7 +130,7 @@ export class ScriptEngine {
 
   /** Returns the error reply for a script that cannot be compiled, else `null`. */
   check(script: Script, user: string): string | null {
-    this.#startedMs = this.#options.clock.now()
+    this.#startedMs = this.#options.clock.cpuMs()
     let instance: LuaInstance | undefined
     try {
       instance = this.#take(user)
@@ -155,7 +155,7 @@ export class ScriptEngine {
     this.#call = call
     this.#user = input.user
     const isFirst = time.startedMs === null
-    time.startedMs ??= this.#options.clock.now()
+    time.startedMs ??= this.#options.clock.cpuMs()
     this.#startedMs = time.startedMs
     let instance: LuaInstance | undefined
     try {

@@ -5,7 +5,7 @@
  * The script first runs without a pause for up to `MAX_BLOCKING_MS`, like any atomic script. After
  * that, the script pauses regularly, so that its member stays in contact with the others and serves
  * other slots. The script is stopped after `MAX_EXCLUSIVE_MS`, unless it keeps removing keys from
- * its database.
+ * its database. That limit counts the script's own CPU time, whereas pauses follow real time.
  */
 import type { Clock } from '../lib/clock.ts'
 import { type Protocol, ScriptStopped, TOO_LONG } from './instance.ts'
@@ -14,6 +14,7 @@ import {
   MAX_BLOCKING_MS,
   MAX_EXCLUSIVE_MS,
   MAX_UNCONFIRMED_MS,
+  MIN_UNPAUSED_MS,
   PROGRESS_KEYS,
   PROGRESS_MS,
 } from './options.ts'
@@ -36,7 +37,8 @@ const NOT_OWNED = 'The member may no longer be the primary, so the script was st
 export class ExclusiveScript {
   readonly #clock: Clock
   readonly #database: ExclusiveDatabase
-  #deadlineMs: number
+  readonly #startedCpuMs: number
+  #deadlineCpuMs: number
   #sliceEndMs: number
   /**
    * The number of keys in the database when they were last counted. They are counted again after
@@ -50,7 +52,8 @@ export class ExclusiveScript {
   constructor(clock: Clock, database: ExclusiveDatabase) {
     this.#clock = clock
     this.#database = database
-    this.#deadlineMs = clock.now() + MAX_EXCLUSIVE_MS
+    this.#startedCpuMs = clock.cpuMs()
+    this.#deadlineCpuMs = this.#startedCpuMs + MAX_EXCLUSIVE_MS
     this.#sliceEndMs = clock.now() + MAX_BLOCKING_MS
     this.#keys = database.size()
   }
@@ -59,16 +62,17 @@ export class ExclusiveScript {
    * Whether the script should pause now. Throws `ScriptStopped` if it has exceeded its time limit.
    */
   isDue(): boolean {
-    const nowMs = this.#clock.now()
-    if (nowMs < this.#sliceEndMs) return false
+    if (this.#clock.now() < this.#sliceEndMs) return false
+    const cpuMs = this.#clock.cpuMs()
+    if (cpuMs - this.#startedCpuMs < MIN_UNPAUSED_MS) return false
     const keys = this.#database.size()
     this.#removedKeys += this.#keys - keys
     this.#keys = keys
     if (this.#removedKeys >= PROGRESS_KEYS) {
       this.#removedKeys = 0
-      this.#deadlineMs = Math.max(this.#deadlineMs, nowMs + PROGRESS_MS)
+      this.#deadlineCpuMs = Math.max(this.#deadlineCpuMs, cpuMs + PROGRESS_MS)
     }
-    if (nowMs > this.#deadlineMs) throw new ScriptStopped(TOO_LONG)
+    if (cpuMs > this.#deadlineCpuMs) throw new ScriptStopped(TOO_LONG)
     return true
   }
 
@@ -79,6 +83,7 @@ export class ExclusiveScript {
    * lost the database, or is not confirmed within `MAX_UNCONFIRMED_MS`.
    */
   async pause(): Promise<void> {
+    const pausedCpuMs = this.#clock.cpuMs()
     await new Promise<void>((resolve) => this.#clock.soon(resolve))
     const sinceMs = this.#clock.now()
     let waitedMs = 0
@@ -87,15 +92,20 @@ export class ExclusiveScript {
       waitedMs = this.#clock.now() - sinceMs
     }
     if (this.#database.ownership() !== 'confirmed') throw new ScriptStopped(NOT_OWNED)
-    this.#deadlineMs += waitedMs
+    this.#deadlineCpuMs += this.#clock.cpuMs() - pausedCpuMs
     this.#keys = this.#database.size()
     this.#sliceEndMs = this.#clock.now() + EXCLUSIVE_SLICE_MS
   }
 
   call(memory: Buffer, start: number, end: number, protocol: Protocol): Buffer | Promise<Buffer> {
-    const reply = this.#database.call(memory, start, end, protocol)
-    if (!this.isDue()) return reply
-    const kept = Buffer.from(reply)
-    return this.pause().then(() => kept)
+    // A member refuses writes if `cachedNow` shows a stall. With that time read first, any such
+    // stall ends the slice, and the script waits until the member may write again.
+    this.#clock.cachedNow()
+    if (!this.isDue()) return this.#database.call(memory, start, end, protocol)
+    const request = Buffer.from(memory.subarray(start, end))
+    return this.pause().then(() => {
+      const reply = this.call(request, 0, request.length, protocol)
+      return Buffer.isBuffer(reply) ? Buffer.from(reply) : reply
+    })
   }
 }

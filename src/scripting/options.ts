@@ -1,7 +1,10 @@
-/** The limits of scripts. */
+/**
+ * The limits of scripts. Execution time is CPU time, so that a suspended or throttled process does
+ * not stop a script between two of its writes.
+ */
 
 /**
- * A script is stopped if it blocks other clients for longer than this. The limit applies to a whole
+ * A script is stopped if it executes without a pause for this long. The limit applies to a whole
  * script with keys, to all scripts of one transaction together, and to compilation. A script that
  * may pause (`exclusive-script.ts`) pauses after this time instead.
  */
@@ -31,6 +34,11 @@ export const PROGRESS_MS = 1000
  * requests to sharded databases wait longer.
  */
 export const EXCLUSIVE_SLICE_MS = 10
+/**
+ * Such a script does not pause before it has used this much CPU time, so a short one stays an
+ * atomic unit in a stall. Higher: a long one can get a throttled primary deposed.
+ */
+export const MIN_UNPAUSED_MS = 50
 /**
  * How long a paused script waits for the other members to confirm its member as the primary. Lower:
  * scripts are stopped halfway on busy machines.

@@ -34,6 +34,8 @@ export class SlicedScript {
   readonly #sentMs: number
   /** When the script's current time slice began, by `Clock.now`. */
   #sliceMs: number
+  /** The same moment by `Clock.cpuMs`. */
+  #sliceCpuMs = 0
   /** The execution time that the script had left when its current time slice began. */
   #leftMs = MAX_SLICED_MS
   #hasCountedKeys = false
@@ -53,6 +55,7 @@ export class SlicedScript {
   /** Begins a time slice. Throws `ScriptStopped` if the script must not continue. */
   resume(): void {
     this.#sliceMs = this.#clock.now()
+    this.#sliceCpuMs = this.#clock.cpuMs()
     const stop = this.#whyStop(this.#sliceMs)
     if (stop !== null) throw stop
   }
@@ -62,12 +65,13 @@ export class SlicedScript {
   }
 
   /**
-   * Whether the current time slice is over. Throws `ScriptStopped` if the slice has lasted longer
-   * than `MAX_BLOCKING_MS`.
+   * Whether the current time slice is over. Throws `ScriptStopped` if the slice has used more CPU
+   * time than `MAX_BLOCKING_MS`.
    */
   isDue(): boolean {
     const ms = this.#clock.now() - this.#sliceMs
-    if (ms > MAX_BLOCKING_MS) throw new ScriptStopped(TOO_LONG)
+    if (ms > MAX_BLOCKING_MS && this.#clock.cpuMs() - this.#sliceCpuMs > MAX_BLOCKING_MS)
+      throw new ScriptStopped(TOO_LONG)
     return ms >= STEP_MS
   }
 
@@ -84,7 +88,7 @@ export class SlicedScript {
 
   /** Ends the current time slice, waits for the promise, and then begins the next slice. */
   async #waitFor<T>(promise: Promise<T>): Promise<T> {
-    this.#leftMs -= this.#clock.now() - this.#sliceMs
+    this.#leftMs -= this.#clock.cpuMs() - this.#sliceCpuMs
     const result = await this.#watched(promise)
     if (this.#leftMs < 0 && !this.#hasCountedKeys) {
       this.#hasCountedKeys = true

@@ -31,6 +31,10 @@ class TickingClock extends FakeClock {
     return super.now() + this.#tickedMs
   }
 
+  override cachedNow(): number {
+    return super.now() + this.#tickedMs
+  }
+
   override soon(callback: () => void): void {
     this.pauses++
     setImmediate(callback)
@@ -425,6 +429,52 @@ test('an endless exclusive script ends within 3 s, whatever it writes', async ()
     assert.match(reply, TOO_LONG)
     assert.ok(ms < 3000, `${body}: ${ms} ms`)
   }
+})
+
+/** Each command of a script uses `commandMs` of CPU time, and then the process stalls for 3 s. */
+function stalling(commandMs: number): { clock: TickingClock; engine: ScriptEngine; call: () => Buffer } {
+  const clock = new TickingClock(0)
+  let cpuMs = 0
+  clock.cpuMs = () => cpuMs
+  const call = (): Buffer => {
+    cpuMs += commandMs
+    clock.advance(3000)
+    return ONE
+  }
+  return { clock, engine: newEngine(clock), call }
+}
+
+const MOVE = inputOf("redis.call('LPOP') redis.sha1hex('') redis.call('HSET') return redis.call('RPUSH')")
+
+test('the scripts of a transaction share their CPU time, and stalls do not count', () => {
+  const { engine, call } = stalling(80)
+  const time = { startedMs: null }
+  assert.equal([engine.run(MOVE, call, time), engine.run(MOVE, call, time)], [ONE, ONE])
+  assert.match(String(engine.run(MOVE, call, time)), TOO_LONG)
+})
+
+test('stalls do not stop a script without keys', async () => {
+  const { engine, call } = stalling(1)
+  assert.is(await start(engine, MOVE, { call }), ':1\r\n')
+})
+
+test('stalls do not stop an exclusive script, and a short one does not pause', async () => {
+  for (const commandMs of [1, 100]) {
+    const { clock, engine, call } = stalling(commandMs)
+    assert.equal(await engine.runExclusively(MOVE, { call, size: () => 0, ownership: () => 'confirmed' }), ONE)
+    assert.is(clock.pauses > 0, commandMs === 100)
+  }
+})
+
+test('after a stall, an exclusive script checks its primary before the next command', async () => {
+  const clock = new TickingClock(0)
+  const engine = newEngine(clock, () => clock.advance(1000))
+  const reply = await engine.runExclusively(inputOf("redis.log(0, 'stall') redis.call('DEL')"), {
+    call: () => assert.unreachable('it was executed') as never,
+    size: () => 0,
+    ownership: () => 'lost',
+  })
+  assert.match(String(reply), /^-ERR The member may no longer be the primary/)
 })
 
 test.run()

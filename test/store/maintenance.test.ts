@@ -21,6 +21,10 @@ class WorkingClock implements Clock {
     return this.#nowMs
   }
 
+  cpuMs(): number {
+    return this.now()
+  }
+
   cachedNow(): number {
     return this.#nowMs
   }

@@ -32,6 +32,10 @@ export class FakeClock implements Clock {
     return this.#now
   }
 
+  cpuMs(): number {
+    return this.now()
+  }
+
   cachedNow(): number {
     return this.now()
   }
@@ -158,6 +162,10 @@ export class HostClock implements Clock {
 
   now(): number {
     return this.#base.now() + this.#aheadMs
+  }
+
+  cpuMs(): number {
+    return this.now()
   }
 
   cachedNow(): number {
