@@ -74,6 +74,9 @@ export class ReplyWriter {
   #at = 0
   #sink: ReplySink
 
+  /** The text of the latest error reply. A caller may reset it. */
+  lastError: string | null = null
+
   constructor(sink: ReplySink, slabBytes: number) {
     this.#sink = sink
     this.#ownSlab = Buffer.allocUnsafeSlow(slabBytes)
@@ -146,6 +149,7 @@ export class ReplyWriter {
    * become spaces, because they would end the reply.
    */
   error(text: string, encoding: 'utf8' | 'latin1' = 'utf8'): void {
+    this.lastError = text
     this.errors?.countError(text, false)
     this.#line(DASH, text.replace(/[\r\n]/g, ' '), encoding)
   }
@@ -272,7 +276,9 @@ export class ReplyWriter {
   encoded(reply: Buffer, isOfScript: boolean): void {
     this.raw(reply)
     const error = errorOf(reply)
-    if (error !== null) this.errors?.countError(error, isOfScript)
+    if (error === null) return
+    this.lastError = error
+    this.errors?.countError(error, isOfScript)
   }
 
   #reserve(bytes: number): void {

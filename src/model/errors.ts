@@ -260,10 +260,34 @@ export const ERRORS = {
     'no',
     'The value does not fit into the 64 MiB that may wait for a replica. Try again, and outside a transaction with other large values.',
   ),
+  EARLIER_COMMAND_REFUSED: row(
+    409,
+    'ERR',
+    GRPC_FAILED_PRECONDITION,
+    'no',
+    'An earlier command of the transaction was over a limit, so this write was not executed.',
+  ),
   INTERNAL: row(500, 'ERR', GRPC_INTERNAL, 'maybe', 'Internal error. The server log has the cause.'),
 } as const satisfies Record<string, ErrorRow>
 
 export type ErrorCode = keyof typeof ERRORS
+
+/** The errors for limits that Redis lacks. The later writes of their transaction are refused. */
+export const LIMIT_ERRORS: ReadonlySet<ErrorCode> = new Set([
+  'VALUE_TOO_LARGE',
+  'COLLECTION_TOO_LARGE',
+  'PATTERN_TOO_COSTLY',
+  'COMMAND_TOO_COSTLY',
+  'MESSAGE_TOO_LARGE',
+  'RESPONSE_TOO_LARGE',
+  'BACKLOG_FULL',
+  'EARLIER_COMMAND_REFUSED',
+])
+
+/** Whether Redis lacks this error. It never refuses memory to a transaction that `hasWritten`. */
+export function isLimit(code: ErrorCode | null, hasWritten: boolean): boolean {
+  return code !== null && (LIMIT_ERRORS.has(code) || (hasWritten && code === 'OUT_OF_MEMORY'))
+}
 
 export class CacheError extends Error {
   readonly code: ErrorCode

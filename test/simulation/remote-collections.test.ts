@@ -169,7 +169,7 @@ test('a forwarded transaction may have many commands on a collection of 15 MB', 
   }
   assert.is(await exec(`RPUSH ${key} a`, `RPUSH ${key} b`, `LLEN ${key}`), '*3 :15001 :15002 :15002')
   const all = `LRANGE ${key} 0 -1`
-  assert.match((await exec(all, all, all, all, all, `RPOP ${key}`)).slice(-200), /-ERR .*\$1 b$/)
+  assert.match((await exec(all, all, all, all, all, `RPOP ${key}`)).slice(-400), /its limit.* -ERR An earlier/)
 })
 
 test('a script that runs several times reports only the errors of its last attempt', async () => {

@@ -17,7 +17,7 @@ import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../../cache/response-
 import { MAX_RESULT_BYTES } from '../../collections/index.ts'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
-import { CacheError, type Done, failureOf } from '../../model/errors.ts'
+import { CacheError, type Done, failureOf, isLimit } from '../../model/errors.ts'
 import { slotIn, slotOf } from '../../model/slot.ts'
 import { DATABASES, storedKey } from '../../model/stored-key.ts'
 import { Cost, work } from '../../model/work.ts'
@@ -25,13 +25,14 @@ import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
 import { MAX_MEMORY_BYTES } from '../../scripting/index.ts'
 import { type Arguments, argumentsOf, readArguments } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
-import type { Protocol, ReplyWriter } from '../reply-writer.ts'
+import { errorOf, type Protocol, type ReplyWriter } from '../reply-writer.ts'
 import type { PreparedScript, ScriptUnit, Session, Watch } from '../session/session.ts'
 import type { OneOperation, SavedOutcome } from '../table/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../table/command-table.ts'
 import { keyAfter } from '../table/key-positions.ts'
 import { errorText, NO_ROOM_FOR_REPLY, outcomeBytes, writeCacheError } from '../table/outcome-reply.ts'
 import { CommandReply } from './command-reply.ts'
+import { AFTER_REFUSAL, isLimitError } from './limit-errors.ts'
 import { isLong, LongCommand, UNIT_PART_KEYS } from './long-command.ts'
 import { adaptTo } from './pipeline.ts'
 
@@ -40,6 +41,7 @@ import { adaptTo } from './pipeline.ts'
  * commands, whereas 0 and 1 mark a single script.
  */
 export const COMMANDS_REQUEST = 2
+const READ_ONLY_SCRIPT = 1
 const KEYS_CHANGED = 1
 const FAILED = 2
 /**
@@ -88,7 +90,7 @@ export type ServeScript = (request: Buffer, keys: readonly Buffer[], unit: Scrip
  */
 interface Step extends Pick<UnitCommand, 'args' | 'database'> {
   readonly command?: ResolvedCommand
-  readonly script?: Pick<PreparedScript, 'run'>
+  readonly script?: Pick<PreparedScript, 'run' | 'readOnly'>
 }
 
 interface Request {
@@ -274,8 +276,11 @@ export class AtomicCommands {
     reply.toBuffer()
     const time = { startedMs: null }
     let leftBytes = MAX_UNIT_RESULT_BYTES - commands.length * SHORT_REPLY_BYTES
+    let hasUnitWritten = false
+    let refusesWrites = false
     return Array.from(commands, ({ command, args, database, script }) => {
       let hasWritten = false
+      let isOverLimit = false
       const execute: Execute = (operation) => {
         if (database !== unit.database) operation.storeKeys(database)
         // Cap the size of an operation's result only if the operation writes. Reads are not capped,
@@ -284,14 +289,18 @@ export class AtomicCommands {
           operation.maxResultBytes = Math.min(operation.maxResultBytes, leftBytes)
         const outcome = unit.execute(operation)
         hasWritten ||= outcome.written
+        hasUnitWritten ||= hasWritten
+        isOverLimit ||= isLimit(outcome.error, hasUnitWritten)
         return outcome
       }
       try {
         if (leftBytes < (script === undefined ? 0 : SCRIPT_REPLY_BYTES)) reply.writer.error(NO_ROOM_FOR_REPLY)
+        else if (refusesWrites && script?.readOnly === false) reply.writer.error(AFTER_REFUSAL)
         else if (script !== undefined) reply.writer.raw(script.run({ ...unit, execute, database, time }))
         else {
           const resolved = command ?? resolveCommand(this.#table.find(args), args)
-          executeCommand(resolved, args, execute, reply.writer, cache.select(database))
+          if (refusesWrites && resolved.writes) reply.writer.error(AFTER_REFUSAL)
+          else executeCommand(resolved, args, execute, reply.writer, cache.select(database))
         }
       } catch (error) {
         writeCacheError(reply.writer, error, this.#logger)
@@ -302,6 +311,9 @@ export class AtomicCommands {
         one = reply.toOwnBuffer()
       }
       leftBytes -= Math.max(0, one.length - SHORT_REPLY_BYTES)
+      // A script that has caught the error and succeeds does not count as refused.
+      const error = errorOf(one)
+      refusesWrites ||= error !== null && (isOverLimit || isLimitError(error))
       return one
     })
   }
@@ -491,7 +503,9 @@ function* decodeSteps(reader: ByteReader, count: number, serveScript: ServeScrip
     const args = readArguments(reader)
     const keys = (): Buffer[] => args.words()
     const run = (unit: ScriptUnit): Buffer => serveScript(script, keys(), unit)
-    yield script.length === 0 ? { args, database } : { args, database, script: { run } }
+    yield script.length === 0
+      ? { args, database }
+      : { args, database, script: { run, readOnly: script[0] === READ_ONLY_SCRIPT } }
   }
 }
 

@@ -16,15 +16,16 @@ import { SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { garbage } from '../../lib/garbage.ts'
-import { CacheError } from '../../model/errors.ts'
+import { CacheError, isLimit } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
 import { ReplyError } from '../reply-error.ts'
-import type { ReplyWriter } from '../reply-writer.ts'
+import { errorOf, type ReplyWriter } from '../reply-writer.ts'
 import type { Session, Watch } from '../session/session.ts'
 import type { SavedOutcome } from '../table/command.ts'
 import { CROSS_SLOT, errorText, outcomeBytes } from '../table/outcome-reply.ts'
 import { type AtomicCommands, requirement, slotOfCommand, type UnitCommand, writeOutcome } from './atomic-commands.ts'
 import { CommandReply } from './command-reply.ts'
+import { isLimitError } from './limit-errors.ts'
 import { LongCommand } from './long-command.ts'
 
 /**
@@ -32,6 +33,9 @@ import { LongCommand } from './long-command.ts'
  * with its outcome. Lower: a long transaction over many slots needs more round trips.
  */
 export const MAX_OPERATIONS = 512
+
+/** The commands that can exceed a limit when their reply is computed, after their operations. */
+const REFUSED_IN_REPLY: ReadonlySet<string> = new Set(['dump', 'lcs'])
 
 const NOTHING_DELETED = Buffer.from(':0\r\n')
 /** Encodes the replies of all units, each of them synchronously. */
@@ -67,6 +71,8 @@ export class TransactionUnit {
   readonly #hold: (bytes: number) => void
   /** True if the unit is executed slot by slot, so that other clients can see a part of it. */
   isSplit = false
+  /** True if an operation has exceeded a limit. Its reply may have a text of Redis. */
+  isOverLimit = false
 
   /** `hold` is told the size of each result that is kept. */
   constructor(options: UnitOptions, watches: readonly Watch[], hold: (bytes: number) => void) {
@@ -140,8 +146,11 @@ export class TransactionUnit {
 
   #runTogether(steps: readonly Step[], done: (failure: Failure) => void): void {
     if (steps.every(hasFixedOperations) && sizeOf(steps) <= MAX_OPERATIONS) {
-      this.#runOperations(steps, done)
-      return
+      const lists = steps.map((step) => this.#prepare(step))
+      if (!hidesRefusal(steps)) {
+        this.#runOperations(steps, lists, done)
+        return
+      }
     }
     const { session, reply, atomic } = this.#options
     atomic.run({ session, protocol: reply.protocol, commands: steps, watches: this.#watches }, (error, replies) => {
@@ -154,15 +163,15 @@ export class TransactionUnit {
     })
   }
 
-  #runOperations(steps: readonly Step[], done: (failure: Failure) => void): void {
+  #runOperations(steps: readonly Step[], lists: readonly Operation[][], done: (failure: Failure) => void): void {
     const { order, barrier } = this.#options.session
     const required = this.#watches.map(requirement)
-    const lists = steps.map((step) => this.#prepare(step))
     const operations = required.concat(...lists)
     for (const [i, operation] of required.entries()) operation.skipCount = operations.length - i - 1
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
     const save = barrier.around((index: number, outcome: Outcome) => {
       outcomes[index] = copyOutcome(outcome)
+      this.isOverLimit ||= isLimit(outcome.error, false)
       this.#hold(outcomeBytes(outcome))
     })
     const finish = barrier.around((error: CacheError | null) => {
@@ -258,6 +267,15 @@ function isLarge(outcome: Outcome | null): boolean {
 
 function hasFixedOperations({ command: { action } }: Step): boolean {
   return action.kind === 'one' || action.kind === 'many'
+}
+
+/** Whether a write follows a prepared command whose limit a list of operations would not notice. */
+function hidesRefusal(steps: readonly Step[]): boolean {
+  const first = steps.findIndex(
+    ({ command, result }) =>
+      REFUSED_IN_REPLY.has(command.name) || (result !== NO_BYTES && isLimitError(errorOf(result as Buffer))),
+  )
+  return first >= 0 && first < steps.findLastIndex(({ command }) => command.writes)
 }
 
 /** Whether the command keeps its unit from being executed slot by slot. */

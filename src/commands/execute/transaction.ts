@@ -10,7 +10,8 @@
  * their position and therefore split the transaction into several units (see `divides`).
  *
  * No reply is dropped. If a reply would exceed the size limit for all replies of the transaction,
- * its command fails instead, and changes nothing.
+ * its command fails instead, and changes nothing. After this or another limit, the later writes are
+ * refused (`limit-errors.ts`).
  */
 import { Op } from '../../cache/operation.ts'
 import { SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
@@ -25,6 +26,7 @@ import type { ResolvedCommand } from '../table/command-table.ts'
 import { keyAfter } from '../table/key-positions.ts'
 import { errorText, NO_ROOM_FOR_REPLY } from '../table/outcome-reply.ts'
 import { BufferedReply } from './buffered-reply.ts'
+import { AFTER_REFUSAL, isLimitError } from './limit-errors.ts'
 import { type Step, stepOf, TransactionUnit, type UnitOptions, writeResult } from './transaction-unit.ts'
 
 export interface Queued {
@@ -102,6 +104,8 @@ export class TransactionExecutor {
   /** True once the first atomic unit has been executed and the reply of EXEC has begun. */
   #begun = false
   #wasSplit = false
+  /** True once a command has exceeded a limit. Each unit refuses its own later writes itself. */
+  #isOverLimit = false
   /** The commands of the current unit, by position in the queue. */
   readonly #steps: (Step | undefined)[] = []
   /** The bytes of all values that the transaction has read so far for the reply of EXEC. */
@@ -164,7 +168,9 @@ export class TransactionExecutor {
     if (this.#options.isExec) this.#options.session.answering = queued.command
     if (step === undefined) this.#direct(queued, next)
     else {
+      this.#reply.lastError = null
       writeResult(this.#reply, step)
+      this.#isOverLimit ||= isLimitError(this.#reply.lastError)
       next(true)
     }
   }
@@ -182,6 +188,8 @@ export class TransactionExecutor {
       const { command, args } = queued
       const { action } = command
       const index = this.#end++
+      // Without a step, the command gets its error from `#direct`.
+      if (this.#refuses(command)) continue
       if (isOnKeys(command)) {
         this.#options.count(command)
         this.#add(unit, index, stepOf(command, args, unit.database))
@@ -238,6 +246,7 @@ export class TransactionExecutor {
     unit.run(steps, (failure) => {
       this.#begun = true
       this.#wasSplit ||= unit.isSplit
+      this.#isOverLimit ||= unit.isOverLimit
       if (!isFirst) {
         next(true)
         return
@@ -259,9 +268,15 @@ export class TransactionExecutor {
     if (this.#held > SMALL_RESULT_BYTES || this.#room?.isBehind) this.#room?.collected(this.#held)
   }
 
+  #refuses({ name, writes }: ResolvedCommand): boolean {
+    return this.#isOverLimit && (writes || name === 'eval' || name === 'evalsha')
+  }
+
   #direct(queued: Queued, next: Next): void {
-    if (this.#held > this.#options.maxReplyBytes) {
-      this.#reply.error(NO_ROOM_FOR_REPLY)
+    const isRefused = this.#refuses(queued.command)
+    if (isRefused || this.#held > this.#options.maxReplyBytes) {
+      this.#reply.error(isRefused ? AFTER_REFUSAL : NO_ROOM_FOR_REPLY)
+      this.#isOverLimit = true
       next(true)
       return
     }
@@ -269,6 +284,7 @@ export class TransactionExecutor {
     const part = new BufferedReply(this.#reply.errors).open(this.#reply.protocol)
     this.#options.runDirect(queued, part.reply, () => {
       this.#reply.protocol = part.reply.protocol
+      this.#isOverLimit ||= isLimitError(part.reply.lastError)
       this.#hold(part.bytes)
       part.moveTo(this.#reply)
       next(true)

@@ -1,0 +1,91 @@
+/** Each transaction runs at the primary of its keys, and through a member that forwards it. */
+import '../../support/few-slots.ts'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { AFTER_REFUSAL, isLimitError } from '../../../src/commands/execute/limit-errors.ts'
+import { failureOf, LIMIT_ERRORS } from '../../../src/model/errors.ts'
+import { MAX_WORK_NS, work } from '../../../src/model/work.ts'
+import { type Say, SimulatedResp } from '../../support/simulated-resp.ts'
+
+const test = suite('commands/execute/limit-errors')
+
+const LONG_KEY = `{a}${'k'.repeat(100)}`
+const OVERFLOW = 'SETRANGE {a}text 2000000 x'
+const CAUGHT = "redis.pcall('SETRANGE',KEYS[1],2000000,'x')"
+
+let members: SimulatedResp
+let clients: Say[]
+/** CPU time passes only when it is read, by this share of a command's budget. */
+let step = 0
+let cpuNs = 0
+
+test.before(async () => {
+  members = new SimulatedResp({ nodes: 2, seed: 1, node: { limits: { maxKeyBytes: 64, maxValueBytes: 1e6 } } })
+  clients = await Promise.all(members.names.map((name) => members.connect(name)))
+  const [say] = clients as [Say]
+  await say('SETRANGE {a}text 2000 x')
+  await say('SADD {a}set', ...Array.from({ length: 60_000 }, (_, i) => String(i)))
+  for (let i = 0; i < 6; i++) await say('RPUSH {a}list', 'x'.repeat(900_000))
+  const readCpuNs = (): number => (cpuNs += step * MAX_WORK_NS)
+  work.watch(readCpuNs)
+  for (const { clock } of members.run.instances.values()) clock.cpuMs = () => readCpuNs() / 1e6
+})
+test.after.each(() => {
+  step = 0
+})
+test.after(() => members.close())
+
+/** Checks whether `write` deletes a key if it follows `first` in a transaction. */
+async function check(first: string, write: string, isRefused: boolean = true): Promise<void> {
+  for (const say of clients) {
+    await say('MULTI')
+    for (const line of ['SET {a}source 1', first, write, 'EXISTS {a}source']) assert.is(await say(line), '+QUEUED')
+    const reply = await say('EXEC')
+    assert.ok(reply.endsWith(isRefused ? `-${AFTER_REFUSAL} :1` : ':1 :0'), `${first}, ${write}: ${reply.slice(-400)}`)
+  }
+}
+
+test('a command over a size limit stops the later writes, but not the reads', async () => {
+  for (const first of [
+    OVERFLOW,
+    `MSET ${LONG_KEY} 1`,
+    `SUNIONSTORE {a}to ${LONG_KEY}`,
+    'LCS {a}text {a}text',
+    `KEYS ${'x'.repeat(200)}`,
+    `EVAL return(${CAUGHT}) 1 {a}text`,
+    "EVAL string.rep('x',2^30) 1 {a}text",
+    "EVAL redis.call('LCS','{a}text','{a}text') 0",
+  ])
+    await check(first, 'DEL {a}source')
+})
+
+test('a command or script that runs out of time stops the later writes', async () => {
+  const endless = 'EVAL repeat\tuntil(false) 1 {a}text'
+  step = 0.6
+  await check(endless, 'DEL {a}source')
+  await check('SUNIONSTORE {a}to {a}set {a}set {a}set', 'DEL {a}source')
+  step = 2
+  await check('DUMP {a}list', 'DEL {a}source')
+})
+
+test('scripts, flushes, writes to locked slots and writes in later units are refused too', async () => {
+  for (const write of [
+    "EVAL redis.call('DEL',KEYS[1]) 1 {a}source",
+    "EVAL redis.call('DEL','{a}source') 0",
+    'FLUSHDB',
+    'RENAME {a}source {b}target',
+  ])
+    await check(OVERFLOW, write)
+})
+
+test('errors that Redis has too, and limits that a script handles, stop nothing', async () => {
+  for (const first of ['LPOP {a}text', 'SETRANGE {a}text 600000000 x', `EVAL ${CAUGHT} 1 {a}text`])
+    await check(first, 'DEL {a}source', false)
+})
+
+test('the text of a failed operation shows its limit', () => {
+  for (const code of LIMIT_ERRORS.difference(new Set(['VALUE_TOO_LARGE'])))
+    assert.ok(isLimitError(`ERR ${failureOf(code, 5e7).message}`), code)
+})
+
+test.run()
