@@ -301,6 +301,13 @@ test('an import of an export restores the same cache', () =>
     assert.equal(entries, before)
   }))
 
+test('an export of an empty cache to stdout fails', () =>
+  scene(async ({ cli }) => {
+    const { code, stderr } = await cli('export')
+    assert.is(code, 2)
+    assert.match(stderr, 'there are no entries')
+  }))
+
 test('export and import work with a Redis server, which has no JSON type', () => {
   const entries: Entries = new Map()
   const behaves = memory(entries)
