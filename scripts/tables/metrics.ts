@@ -27,7 +27,7 @@ export function describedMetrics(): ReturnType<Metrics['list']> {
     errors: nothing,
     nodeRisks: nothing,
   })
-  registerPersistenceMetrics(described, null, () => 0)
+  registerPersistenceMetrics(described, null)
   registerProtocolMetrics(described, nothing, nothing, nothing)
   return described.list()
 }

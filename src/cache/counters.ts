@@ -42,8 +42,6 @@ export class Counters {
   refusedTotal = 0
   retriedTotal = 0
   timedOutTotal = 0
-  /** Writes that were refused because the volume was full or failing. */
-  diskRefusalsTotal = 0
 
   count(code: Op): void {
     if (isRead(code)) this.getsTotal++

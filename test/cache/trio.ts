@@ -34,7 +34,7 @@ export class Member extends FakeMember {
   constructor(name: string, network: FakeNetwork, options: Partial<StoreOptions> = {}) {
     super(name, network, options)
     this.hybrid.settled = true
-    const gate = new DiskGate(this.context(), this.counters)
+    const gate = new DiskGate(this.context())
     this.#executor = new Executor(
       new OperationRunner(this.store, this, this.hybrid, () => name, 16 * MIB),
       this,

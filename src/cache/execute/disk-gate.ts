@@ -10,7 +10,6 @@ import { coalesced } from '../../lib/clock.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
 import { CacheError, ERRORS } from '../../model/errors.ts'
 import type { Context } from '../context.ts'
-import type { Counters } from '../counters.ts'
 import { type Operation, operationRow } from '../operation.ts'
 import { DISK_CHECK_MS, MAX_QUEUED, MAX_QUEUED_BYTES } from '../options.ts'
 
@@ -25,7 +24,6 @@ interface Waiting {
 
 export class DiskGate {
   readonly #context: Context
-  readonly #counters: Counters
   readonly #waiting = new Set<Waiting>()
   /** The waiting writes that have an `untilMs`. */
   readonly #expiring = new Set<Waiting>()
@@ -34,9 +32,8 @@ export class DiskGate {
   readonly #runLater: () => void
   #waitingBytes = 0
 
-  constructor(context: Context, counters: Counters) {
+  constructor(context: Context) {
     this.#context = context
-    this.#counters = counters
     this.#slice = new TimeSlice(context.clock)
     this.#runSoon = coalesced(context.clock, 'soon', () => this.#run())
     this.#runLater = coalesced(context.clock, DISK_CHECK_MS, () => this.#run())
@@ -62,9 +59,8 @@ export class DiskGate {
     return !this.isOpen && operationRow(code)?.writes === true
   }
 
-  /** Counts a refused write, and returns its error. */
+  /** Returns the error for a refused write. */
   refusal(): CacheError {
-    this.#counters.diskRefusalsTotal++
     return new CacheError('DISK_FAILING', ERRORS.DISK_FAILING.meaning)
   }
 

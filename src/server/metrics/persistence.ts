@@ -2,11 +2,7 @@
 import type { Metrics } from '../../observability/index.ts'
 import type { Persistence, PersistenceStats } from '../../persistence/index.ts'
 
-export function registerPersistenceMetrics(
-  metrics: Metrics,
-  persistence: Persistence | null,
-  refusedWrites: () => number,
-): void {
+export function registerPersistenceMetrics(metrics: Metrics, persistence: Persistence | null): void {
   const gauge = (name: string, help: string, of: (stats: PersistenceStats) => number): void =>
     metrics.gauge(`jackdaw_disk_${name}`, help, () => (persistence === null ? 0 : of(persistence.stats())))
   const counter = (name: string, help: string, of: (stats: PersistenceStats) => number): void =>
@@ -19,11 +15,6 @@ export function registerPersistenceMetrics(
   gauge('capacity_bytes', 'Size of the volume.', ({ capacityBytes }) => capacityBytes)
   gauge('failing', '1 while the volume is full or failing, or its files lack changes.', ({ hasFailed }) =>
     Number(hasFailed),
-  )
-  counter(
-    'refused_writes_total',
-    'Writes that a store has refused because its volume was full or failing.',
-    refusedWrites,
   )
   counter('snapshots_total', 'Snapshots written.', ({ snapshotsTotal }) => snapshotsTotal)
   counter(

@@ -1,7 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Context } from '../../../src/cache/context.ts'
-import { Counters } from '../../../src/cache/counters.ts'
 import { DiskGate } from '../../../src/cache/execute/disk-gate.ts'
 import { DISK_CHECK_MS } from '../../../src/cache/options.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
@@ -10,7 +9,7 @@ const test = suite('disk gate')
 
 test('when the disk has caught up, a new write still follows those that wait', () => {
   const [clock, log] = [new FakeClock(), { admission: 'wait' }]
-  const gate = new DiskGate({ clock, store: { log } } as unknown as Context, new Counters())
+  const gate = new DiskGate({ clock, store: { log } } as unknown as Context)
   const begun: number[] = []
   const write = (number: number): void => {
     if (gate.isOpen || !gate.delays) begun.push(number)
