@@ -121,6 +121,27 @@ test('the console shows the roles of a store, and a failover', async () => {
   assert.is((await overview()).events.filter(({ kind }) => kind === 'primary').length, 2)
 })
 
+test('a store that has lost its latest volume reports the wait everywhere, until a takeover', async () => {
+  await using servers = new Servers()
+  const seeds = await servers.seeds(2)
+  const start = (i: number, volume: string) =>
+    servers.start([...(seeds[i] ?? []), '--profile=store', '--drain-ms=0', `--data-dir=${servers.folder}/${volume}`])
+  const [first, last] = [await start(0, 'a'), await start(1, 'b')]
+  await servers.pass(3000)
+  assert.is(await servers.finish(first.ask('SET k v')), '+OK')
+  for (const member of [first, last]) await servers.finish(member.stop())
+  const member = await start(0, 'a')
+  await start(1, 'new')
+  await servers.until(async () => (await member.metric('slots_needing_takeover')) === 1)
+  assert.match((await call(member.ports.admin, '/readyz')).text, 'waiting for a takeover: the volume of b ')
+  const { verdict } = await servers.finish(member.json<Overview>('/console/overview'))
+  assert.is(verdict.title, 'The store waits for a takeover.')
+
+  await servers.finish(member.ask('CLUSTER FAILOVER TAKEOVER'))
+  assert.is(await servers.finish(member.ask('GET k')), '$1 v')
+  assert.equal([await member.metric('slots_needing_takeover'), await member.metric('slots_lost_total')], [0, 1])
+})
+
 skipIf(NOT_LINUX, test)(
   'with two pods, the loss of a node is a risk if writes need a replica or a majority',
   async () => {
