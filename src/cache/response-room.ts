@@ -35,7 +35,7 @@ export interface ResponseRoom {
   readonly account: object
   /** Whether the request is waiting for memory in `wait`. */
   readonly isWaiting: boolean
-  /** Whether the response must wait for that to an earlier request of the connection. */
+  /** Whether this response is queued behind an earlier response on the same connection. */
   readonly isBehind?: boolean
   /** If set, a lower limit for a response with several results. The first result may exceed it. */
   capBytes: number | null

@@ -216,7 +216,8 @@ function remove(call: Call): null {
   const matches = matcherOf(call)
   const first = indexOf(call, matches, isBackwards, isBackwards ? limit : 1)
   if (first < 0) return null
-  // Passing over a whole leaf takes about as long as other commands need for one item.
+  // Count about one item per leaf, because scanning a whole leaf takes about as long as other
+  // commands need for one item.
   if (limit > 1) collection.expectItems((length - first) / LEAF_BYTES)
   collection.edit(0, 0)
   items.seek(first)

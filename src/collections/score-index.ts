@@ -128,7 +128,8 @@ export function removeFromIndex(set: SortedSet, from: number, to: number): void 
     if (!isFew && items.keyEnd - items.keyStart < KEY_BYTES) continue
     seekInIndex(set)
     if (isFew) scores.remove()
-    // An abbreviation does not tell whether its element is in the range, so mark it for the pass.
+    // An abbreviated key cannot be compared with the bounds of the range. Set its score to NaN, so
+    // that `removeWhere` below recognises it.
     else buffer.writeDoubleLE(Number.NaN, scores.valueStart)
   }
   if (isFew) return

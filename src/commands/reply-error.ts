@@ -32,8 +32,8 @@ export function invalidExpireTime(name: string): string {
 }
 
 /**
- * Refuses a command by the estimated time for its arguments. For work that the work budget cannot
- * stop, because it precedes the command or cannot be undone.
+ * Throws `ReplyError` if the estimated time `ns` exceeds `MAX_WORK_NS`. Use this before work that
+ * the work budget cannot interrupt, because it runs before the command or cannot be undone.
  */
 export function checkWork(ns: number): void {
   if (ns > MAX_WORK_NS) throw new ReplyError(`ERR ${TOO_COSTLY.message}`)

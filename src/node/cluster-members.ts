@@ -90,9 +90,9 @@ export class ClusterMembers implements Members {
   }
 
   /**
-   * Whether a member of this cluster has recently failed to join this one. On Kubernetes, other
-   * member keys do not count: a pod of another release may have got the address of a lost pod, and
-   * the readiness of the pods shows whether a cache is running (`start-gate.ts`).
+   * Whether a member of this cluster has recently failed to join this member. On Kubernetes, a
+   * mismatch of member keys is ignored, because a pod of another release may have reused the
+   * address of a lost pod. There, pod readiness shows whether a cache is running (`start-gate.ts`).
    */
   get hasIncompatibleMember(): boolean {
     const { disagreement } = this.#membership

@@ -25,9 +25,9 @@ export const TRANSFER_CHECK_MS = 20
  */
 export const NOT_RUNNING_MS = 5_000
 /**
- * Starting pods that do not reach each other give up waiting at this interval, or at that of
- * `startWaitMs` if it is shorter. It must cover a readiness probe and its report to the other pods.
- * Higher: a pod that is really alone serves later.
+ * Starting pods that cannot reach each other stop waiting one at a time, this far apart (or
+ * `startWaitMs` apart, if that is shorter). The interval must be long enough for a pod to pass its
+ * readiness probe, and for the others to see that. Higher: a pod that is really alone serves later.
  */
 export const START_TURN_MS = 15_000
 /**

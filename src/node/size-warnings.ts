@@ -30,7 +30,8 @@ export class SizeWarnings {
     if (warning !== this.#warning) this.#sinceMs = nowMs
     this.#warning = warning
     if (warning === null || this.#logged.has(warning)) return
-    // Other kinds of discovery can list a member twice for a moment, by name and by address.
+    // Warn of too many members at once only on Kubernetes. Other kinds of discovery can briefly
+    // list a member twice, by name and by address.
     const isCertain = warning === TOO_MANY && this.#members.usesKubernetes
     if (!isCertain && nowMs - this.#sinceMs < SIZE_WARNING_MS) return
     this.#logged.add(warning)

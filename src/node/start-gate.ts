@@ -45,9 +45,12 @@ export class StartGate {
   #running: readonly string[] = []
   #ready: readonly string[] = []
   readonly #everRunning = new Set<string>()
-  /** When a pod was last seen to run for the first time, in monotonic ms. */
+  /** When discovery last reported a running pod that had not run before, in monotonic ms. */
   #newPodMs = 0
-  /** When a ready pod was last out of reach, and when none was, in monotonic ms. */
+  /**
+   * When `check` last found an unreachable ready pod (`#blockedMs`), and when it last found none
+   * (`#clearMs`), in monotonic ms.
+   */
   #blockedMs = 0
   #clearMs: number
   #isReported = false

@@ -43,7 +43,9 @@ export class Backlog {
     return this.#bytes(unwrittenBytes) > this.windowBytes || this.#waitedSeconds >= LATE_SECONDS
   }
 
-  /** Notes that nobody needs to wait for the first `writtenBytes` any more. */
+  /**
+   * Removes the first `writtenBytes` from the backlog, because they are synced or never will be.
+   */
   settle(writtenBytes: number): void {
     if (writtenBytes <= this.#settledBytes) return
     this.#settledBytes = writtenBytes

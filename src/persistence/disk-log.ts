@@ -147,7 +147,7 @@ export class DiskLog implements StoreLog {
   #file: DiskFile | null = null
   /**
    * The sequence numbers of two log files: the last one that was opened for writing, and the last
-   * one that exists. Recovery takes a number that was skipped for a missing file.
+   * one that exists. No number may be skipped, because recovery would treat it as a missing file.
    */
   #number: number
   #lastNumber: number
@@ -170,8 +170,8 @@ export class DiskLog implements StoreLog {
   #isStuck = false
   #mayRepeatWrite = false
   /**
-   * From a failed write until the kept changes are in the files: the number of their marker, and
-   * the value of `changes` when the log was last stuck.
+   * Set after a failed write, until the changes kept in memory have been written. `after` is the
+   * number of the gap marker, and `changes` is the change count when the log was last stuck.
    */
   #kept: { readonly after: number; readonly changes: number } | null = null
   /** The size of `#batch` at the end of the last atomic unit or single change. */
@@ -272,7 +272,10 @@ export class DiskLog implements StoreLog {
     return freeBytes - this.#waitingBytes - this.#snapshotRoomBytes
   }
 
-  /** Room for the rest of the running snapshot, and for the next if this one frees too little. */
+  /**
+   * The disk space to reserve for the rest of the running snapshot. If deleting the replaced files
+   * will not free enough space for the next snapshot, the shortfall is reserved too.
+   */
   get #snapshotRoomBytes(): number {
     if (this.#snapshot === null) return 0
     const bytes = this.#dataBytes
@@ -287,7 +290,10 @@ export class DiskLog implements StoreLog {
     return this.#parts.isStore && this.#roomBytes < this.#reserveBytes
   }
 
-  /** Whether the log must end so that the snapshot fits. With `always`, that would fail both. */
+  /**
+   * Whether logging must stop to leave disk space for the running snapshot. Never true in the sync
+   * mode `always`, where a failed log also fails the snapshot.
+   */
   get #displacesSnapshot(): boolean {
     if (this.#snapshot === null || !this.#collects || this.syncsWrites) return false
     return this.#parts.isStore && this.#roomBytes < this.#reserveBytes / 2
@@ -297,7 +303,10 @@ export class DiskLog implements StoreLog {
     return !this.#collects || this.hasGap || this.#isStuck || this.#backlog.isHung || this.#isFull
   }
 
-  /** Whether a snapshot would only take the space that the intact log of a store needs. */
+  /**
+   * Whether a store should skip a snapshot because it would not fit on the volume. Applies only
+   * while the log is intact, because the attempt would use up space that the log needs.
+   */
   get #lacksSnapshotRoom(): boolean {
     const { isStore, store } = this.#parts
     return isStore && this.#file !== null && !this.hasGap && this.#roomBytes < store.stats().bytes
@@ -532,7 +541,8 @@ export class DiskLog implements StoreLog {
     const addedBytes = batch.bytes - this.#unitStart
     if (addedBytes > this.#largestBytes) this.#largestBytes = addedBytes
     if (batch.bytes < BATCH_BYTES) {
-      // The start of a unit may be off by less than a batch, which saves small units a callback.
+      // While the batch is small, treat each change as the end of a unit, to avoid an `atEnd`
+      // callback. This underestimates the size of a unit by less than `BATCH_BYTES`.
       this.#unitStart = batch.bytes
       this.#writeSoon()
     } else if (this.#overflows(addedBytes))
@@ -646,7 +656,8 @@ export class DiskLog implements StoreLog {
     // On a small volume, the log gets only half of the space that the next snapshot does not need.
     const spareBytes = this.#roomBytes - this.#dataBytes - this.#reserveBytes
     const isTight = isStore && this.#logBytes > Math.max(spareBytes, this.#reserveBytes / 2)
-    // Room may be lacking only until the replaced files are deleted, so that is no failure yet.
+    // If a snapshot would not fit, postpone the rewrite without reporting a failure. The files that
+    // the last snapshot has replaced may not have been deleted yet.
     if ((isLarge || isTight) && !this.#needsRetry && !this.#lacksSnapshotRoom) this.rewrite()
   }
 

@@ -140,7 +140,8 @@ export class Snapshot {
     this.#collect(Math.min(this.#batch.bytes + STEP_BYTES + PACE * grownBytes, MAX_WAITING_BYTES))
     const isCollected = this.#slot === SLOT_COUNT
     if (!this.#isWriting && (isCollected || this.#batch.bytes >= BATCH_BYTES)) this.#write(isCollected)
-    // The copies of two of the largest values would not fit into the pod.
+    // Also pause while a very large batch is being written. Copies of two values of the maximum
+    // size would exceed the pod's memory.
     this.#isPaused = isCollected || this.#batch.bytes >= MAX_WAITING_BYTES || this.#spare.bytes > MAX_IDLE_BYTES
     if (this.#isPaused) return
     if (this.#log.held.has(this.#slot)) this.#parts.clock.after(HELD_RETRY_MS, this.#step)

@@ -438,7 +438,10 @@ export class Replication {
     this.#primaryWrites.invalidate(rule)
   }
 
-  /** Whether a replica could acknowledge a write of the slot, or a store's only pod needs none. */
+  /**
+   * Whether a replica is available to acknowledge a write to the slot. Also true on the only pod of
+   * a store, which needs no acknowledgement.
+   */
   canAcknowledge(slot: number): boolean {
     return this.#ackWaiters.canAcknowledge(slot)
   }

@@ -116,7 +116,7 @@ export class BatchRunner {
       } else if (valueStart[i] === IS_OPERATION) {
         bytes = this.#operate(batch, i, each)
         if (bytes < 0) break
-        // A short command can make a large change, as COPY does.
+        // Check the disk gate again, because even a short command such as COPY can write a lot.
         mayWrite &&= this.#router.gate.isOpen
         operations++
       } else if (this.#context.store.getAt(batch, i, nowMs, found)) {

@@ -116,7 +116,10 @@ export const SCAN = fanOut(
  * cursor `end`.
  */
 export interface MemberPage extends Pick<proto.CursorPage, 'end' | 'image' | 'imageFailure' | 'pageBytes'> {
-  /** The encoded page of an image from the requested offset on. A message has only its start. */
+  /**
+   * The encoded page of an image, starting at the requested offset. A message to another member
+   * carries only the first `IMAGE_PIECE_BYTES` of it.
+   */
   readonly piece?: Buffer
   readonly found: readonly { readonly position: number; readonly entry: Entry }[]
 }

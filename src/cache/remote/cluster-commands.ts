@@ -251,7 +251,8 @@ export class ClusterCommands implements Cluster {
     const [names, unreachable, own] = [ownership.otherMembers(), ownership.unreachableMembers(), this.#clockHere(asked)]
     this.#calls.callAll(names, CLOCK, asked, ASK_MS, (clocks) => {
       if (clocks.values().some(({ isDiskFailing }) => isDiskFailing)) {
-        // The question for the clocks has already invalidated a prefix.
+        // For a prefix, the `CLOCK` call has already invalidated the keys in memory. So report that
+        // the change is not on disk, rather than that it was refused.
         done(prefix === null ? this.#gate.refusal() : notOnDisk(), null)
         return
       }

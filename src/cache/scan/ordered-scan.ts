@@ -127,7 +127,8 @@ export class OrderedScan {
    */
   #work(query: PartQuery, scope: Scope): ScanPart | null | 'busy' {
     const { hybrid, store } = this.#context
-    // Each page helps to build the index, but not at the expense of its own pass.
+    // Each call also builds some of the search index. While this scan's selection pass is running,
+    // do only one step of the index, so that the pass is not slowed down.
     const steps = this.#selections.isPassRunning(query, scope) ? 1 : INDEX_STEPS
     if (store.prepareSearch(query, hybrid.physicalMs(), steps)) return this.#part(store, query, scope)
     const selection = this.#selections.of(query, scope)

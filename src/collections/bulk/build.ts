@@ -79,7 +79,8 @@ export function buildChecked(kind: CollectionKind, encoded: Buffer): BuiltCollec
   const built = buildCollection(kind, encoded)
   if (kind === ValueKind.List) return built
   const { buffer, items, scores } = new Collection().open(built.buffer, built.start, built.end)
-  // In the order of their hashes, the keys pass through the table several times as fast.
+  // Filling the `KeyTable` is several times faster in hash order. For a sorted set, the score index
+  // has that order, but it can be used only if it abbreviates no element.
   const all = kind === ValueKind.SortedSet && !hasLongElement(encoded) ? scores : items
   const keys = new KeyTable(built, built.length)
   for (let more = all.first(); more; more = all.next())

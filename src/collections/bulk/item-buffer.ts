@@ -91,8 +91,8 @@ export class KeyTable {
   }
 
   /**
-   * Returns the position of a key in the items. If the key is new, records and returns `at`, where
-   * the key must be by the next call.
+   * Returns the position of a key in the items. If the key is new, records `at` as its position and
+   * returns `at`. The caller must then make sure that the key is stored there before the next call.
    */
   findOrAdd(key: Buffer, start: number, end: number, at: number): number {
     const slots = this.#slots

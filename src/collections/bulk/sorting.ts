@@ -86,7 +86,10 @@ function areBlocksEqual(buffer: Buffer, one: number, other: number): boolean {
   return buffer.compare(buffer, one, one + BLOCK_BYTES, other, other + BLOCK_BYTES) === 0
 }
 
-/** Returns a number that has the order of a string's `DIGIT_BYTES` bytes from `offset` on. */
+/**
+ * Packs up to `DIGIT_BYTES` bytes of a string, starting at `offset`, into a number. The numbers
+ * sort in the same order as the bytes.
+ */
 function digitOf(buffer: Buffer, at: number, offset: number): number {
   const start = contentStart(buffer, at) + offset
   const length = Math.min(DIGIT_BYTES, stringEnd(buffer, at) - start)

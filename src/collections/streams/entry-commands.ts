@@ -116,7 +116,7 @@ export function idFrom(argument: Buffer): Buffer {
   return argument
 }
 
-/** Takes the time in which the remaining arguments were parsed as IDs from the work budget. */
+/** Charges the work budget for the time spent parsing the remaining arguments as IDs. */
 export function chargeIds({ args }: Call): void {
   work.reserve((args.count() * Cost.id) / 2)
 }

@@ -568,7 +568,8 @@ export class Dispatcher {
       this.#runInOrder(request, { command, args }, reply, finish)
     } else {
       const later = (): DeferredReply => {
-        // Many commands come this way. One that replies twice must not reach another client.
+        // Do not reuse the request object of a barrier. Many different commands use this path, and
+        // if one of them replied twice, its second reply could reach another client.
         if (!this.#overlaps) request.isReusable = false
         return this.#later(request)
       }

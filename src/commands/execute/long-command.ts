@@ -21,7 +21,8 @@ import type { ResolvedCommand } from '../table/command-table.ts'
 export const PART_KEYS = 4096
 
 /**
- * The keys of a part within an atomic unit. With more, their objects outlive the young generation.
+ * The number of keys per part when a long command runs within an atomic unit. Higher: the objects
+ * for these keys live long enough to be promoted to V8's old generation.
  */
 export const UNIT_PART_KEYS = 128
 

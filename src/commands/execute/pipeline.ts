@@ -187,7 +187,10 @@ export class Pipeline implements RequestOwner {
     rememberKeys(this.#session, command, args)
   }
 
-  /** Ends the call that has begun a command. If its reply is still to come, it is queued. */
+  /**
+   * Call this when the synchronous part of a command has returned. If the reply is still pending,
+   * the command waits in the queue.
+   */
   settle(request: InFlightRequest, isPending: boolean): void {
     if (request.room.isBehind) {
       this.#queuedBytes += COMMAND_BYTES + request.bytes
@@ -316,7 +319,7 @@ export class Pipeline implements RequestOwner {
   }
 
   countError({ command }: InFlightRequest, text: string, isOfScript: boolean): void {
-    // A transaction names the queued command whose reply it writes.
+    // For EXEC, the transaction itself sets `answering` to the queued command that has failed.
     if (command !== null && command.name !== 'exec') this.#session.answering = command
     this.#session.countError(text, isOfScript)
   }
@@ -328,7 +331,8 @@ export class Pipeline implements RequestOwner {
 
   #start(command: ResolvedCommand, args: Arguments): boolean {
     const { operation } = this.#nextRequest()
-    // A large value waits for its slot in the input, where it needs no copy.
+    // If a large operation would have to wait for its slot, do not start the command yet. Its value
+    // then stays in the input buffer, and need not be copied.
     const isLarge = this.#head !== null && operation.bytes > MAX_BATCHED_BYTES
     if (isLarge && this.#order.delays(operation.slotIn(this.#cache.database))) return false
     const request = this.open(true, false)

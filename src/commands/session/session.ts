@@ -414,7 +414,9 @@ export class Session implements Requester, ErrorCounter {
     this.lastActiveMs = this.createdAtMs
   }
 
-  /** Takes the requests of commands on keys, in place of `cache`. */
+  /**
+   * Commands on keys send their requests here instead of to `cache`, to keep pipelines in order.
+   */
   get order(): RequestOrder {
     this.#order ??= new RequestOrder(this)
     return this.#order

@@ -41,7 +41,8 @@ export function verdictOf(input: VerdictInput): Verdict {
     ...(stalled.length > 0 ? stalledSummary(stalled) : {}),
   }
   const concerns = concernsOf(input)
-  // A wrong MTU and a wait for absent members explain refused writes, and have their own cure.
+  // Stalled members (a wrong MTU) and awaited members are root causes of refused writes. Keep the
+  // cause and its remedy as the headline, rather than the symptom.
   const isCause = stalled.length + awaited.length > 0
   const urgent = isCause ? [] : concerns.filter(({ level }) => level === 'bad')
   const findings = [...new Set([...urgent, ...(verdict.level === 'ok' ? [] : [verdict]), ...concerns, verdict])]

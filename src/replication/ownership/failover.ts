@@ -541,7 +541,8 @@ export class Failover {
         ? this.#chooseForStore(slot, all, verdict, circumstances)
         : this.#chooseForCache(slot, all, verdict, circumstances)
     if (typeof choice === 'string') return choice
-    // Members that have no clients yet are in no hurry to give up the entries of a silent member.
+    // If all members are still starting, they have no clients yet. So they can wait up to
+    // `startWaitMs` for a silent primary before they give up its entries.
     const maySilentHaveData =
       known === null ? isAnyUnknown && !round.silent : areAllStarting && isPrimarySilent && choice.isLost
     if (maySilentHaveData && this.#waitedMs(slot, waitsFromMs) < startWaitMs) return 'unknown'

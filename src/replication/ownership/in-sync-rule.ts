@@ -72,7 +72,8 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
   const holders = answers.filter(
     ({ name, copy }) => set.members.includes(name) && copy !== null && holds(copy, set, order),
   )
-  // A replica confirms writes without waiting for its volume, so a crash can lose any number.
+  // A replica confirms writes before they are on its volume. After a crash, its restored copy can
+  // therefore lack any number of confirmed writes.
   const mayLag = (since: Since): boolean => syncsWrites || (isStore && since === 'crashed')
   const durable = holders.filter(
     ({ name, copy, since }) => !mayLag(since) || !copy?.isRestored || copy.term.name === name,
@@ -80,8 +81,9 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
   const areAllHere = holders.length === set.members.length
   const hasAllWrites = areAllHere || durable.length >= Math.max(1, set.members.length - 1)
 
-  // Without volumes, each restart forgets the sets, so the quorum of the caller must be enough.
-  // A store can have grown since the set, and a failing volume would not have recorded that.
+  // Rule out that a majority has recorded a later set. Without volumes, a restart forgets the sets,
+  // so the caller's quorum must suffice. A store also counts its current members, because it may
+  // have grown since this set, and a failing volume would not have recorded that.
   const voters = isStore ? Math.max(set.voters, witnesses.length + absent.length) : set.voters
   const excludesMajority = !hasVolumes || 2 * witnesses.length >= voters
   // A missing holder can have gone on without a majority if all these members were known to have
@@ -107,13 +109,14 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
 }
 
 /**
- * Whether the answers of all members lack at most what a power cut loses. If that came just after a
- * change of the set or the primary, even healthy volumes can lack the listed copies.
+ * Whether a power cut alone can explain what is missing from the members' answers. If power was
+ * lost just after the in-sync set or the primary changed, even healthy volumes can lack the copies
+ * that the set lists.
  */
 function fitsPowerCut(answers: readonly Answer[], holders: readonly Answer[], set: InSyncSet): boolean {
   const hasNewVolume = set.members.some((member) => !answers.find(({ name }) => name === member)?.inSync)
-  // After a holder has left, another one may have become primary without a majority. Only its own
-  // volume would say so.
+  // After one holder left, another may have become primary without a majority. Only that primary's
+  // volume would record this, and it may be the volume that was replaced.
   if (hasNewVolume && holders.some(({ since }) => since === 'left')) return false
   let last = set.term
   for (const { copy } of answers) if (copy !== null && compareTerms(copy.term, last) > 0) last = copy.term
@@ -121,7 +124,8 @@ function fitsPowerCut(answers: readonly Answer[], holders: readonly Answer[], se
     copy?.isComplete === true && lagMs(copy, last, set) <= CURRENT_ON_DISK_MS
   const ofPrimary = answers.find(({ name }) => name === last.name)?.copy ?? null
   if (isRecent(ofPrimary)) return true
-  // A primary waits for its volume. If that does not even record its term, it has only just begun.
+  // A primary delays writes while its volume is behind. So if the volume has not even recorded the
+  // primary's term, that term had only just begun.
   const hasJustBegun = !hasNewVolume && ofPrimary?.term.name !== last.name
   return hasJustBegun && answers.some(({ copy, since }) => since === 'crashed' && isRecent(copy))
 }
@@ -133,9 +137,9 @@ function lagMs({ position, term }: Copy, last: Term, set: InSyncSet): number {
 }
 
 /**
- * Returns the copies among which an operator's takeover chooses. The copies of the set's members
- * count even if their files have a gap. A complete copy from before the set counts only if none of
- * them is further.
+ * Returns the copies from which an operator's takeover chooses. The copies of the in-sync set's
+ * members qualify even if their files have a gap. A complete copy that predates the set qualifies
+ * only if no member of the set has a more recent copy.
  */
 export function takeoverCandidates(offers: readonly Offer[], set: InSyncSet | null): readonly Offer[] {
   const listed = offers.filter(({ name }) => set?.members.includes(name))

@@ -61,7 +61,10 @@ export class AckWaiters {
     this.#table = table
   }
 
-  /** Whether a replica could acknowledge a write of the slot, or a store's only pod needs none. */
+  /**
+   * Whether a replica is available to acknowledge a write to the slot. Also true on the only pod of
+   * a store, which needs no acknowledgement.
+   */
   canAcknowledge(slot: number): boolean {
     if (this.#sets.isOnlyPod) return true
     return this.#replicas

@@ -112,7 +112,8 @@ export class InSyncSets {
   /** Whether the writes under `term` may be confirmed without a replica. O(1). */
   confirmsAlone(slot: number, term: Term): boolean {
     if (!this.isOnlyPod || this.#proposals(slot) !== NONE) return false
-    // A new store records no set before its first entry, so the request has written nothing.
+    // A new store records no in-sync set until it has its first entry. If it has never had an
+    // entry, the request has written nothing, and is safe to confirm.
     if (!term.hasQuorum && this.#context.store.highestStamp.ms === 0) return true
     const set = this.of(slot)
     return set?.voters === 1 && set.members.length === 1 && sameHistory(set.term, term)

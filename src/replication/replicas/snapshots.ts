@@ -94,7 +94,8 @@ export class Snapshots {
 
   #continue(): void {
     if (this.#jobs.size === 0 || this.#partsInFlight >= SNAPSHOT_WINDOW_PARTS) return
-    // A part has at least one entry, and two of the largest would overflow the backlog.
+    // Limit the bytes in flight as well as the parts. A part has at least one entry, so two parts
+    // with values of the maximum size would overflow the backlog.
     if (this.#bytesInFlight >= CONGESTED_BYTES) return
     if (!this.#sender.hasRoomFor(0)) {
       this.#continueLater()

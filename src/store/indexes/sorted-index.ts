@@ -163,7 +163,7 @@ export class SortedIndex {
           place++
         ) {
           const address = leaves.reference(at, place)
-          // Only the last leaf can have keys behind the prefix.
+          // Only the last leaf of the range can contain keys that sort after all matching keys.
           if (at === end && !this.#comparator.begins(address, prefix)) return 0
           looksLeft--
           if ((passes(address) && !visit(address)) || looksLeft <= 0) return address

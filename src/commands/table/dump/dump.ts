@@ -31,7 +31,8 @@ const restore: AtomicCommand['run'] = (args, execute, reply, cache) => {
   const ttl = integerArgument(args, TTL_AT)
   if (ttl < 0) throw new ReplyError('ERR Invalid TTL value, must be >= 0')
   const payload = args.bytes(PAYLOAD_AT)
-  // Building a collection takes longer than dumping it, and no dump should be refused.
+  // Extend the work budget, so that RESTORE can load whatever DUMP has produced. Building a
+  // collection takes longer than dumping it.
   work.extend(MAX_WORK_NS)
   work.spend(payload.length * Cost.byte)
   if (!hasChecksum(payload)) throw new ReplyError('ERR DUMP payload version or checksum are wrong')
