@@ -210,6 +210,14 @@ export const ACK_MODES: ReadonlyMap<string, AckMode> = new Map<string, AckMode>(
  * response only waits for a replica or the disk.
  */
 export const EXECUTED = -1
+/** The value of `Operation.batch` before execution, if no earlier request is unanswered. */
+export const NO_PREDECESSOR = 0
+/**
+ * The value of `Operation.batch` for a request that is neither executed nor in a batch. The next
+ * request on its slot must wait for its response. This is also the result if the cache leaves
+ * `NO_PREDECESSOR` unchanged.
+ */
+export const CANNOT_FOLLOW = 0
 
 /** A transaction or script on one slot whose caller does not wait for earlier responses. */
 export interface PipelinedUnit {
@@ -287,10 +295,11 @@ export class Operation extends Item {
   /**
    * Keeps pipelined operations in order. If `Cache.execute` does not answer at once, it records
    * here what became of the operation: the number of the batch that forwards it, `EXECUTED` if only
-   * its confirmation is outstanding, and otherwise 0. To start another operation on the same slot
-   * without waiting, the caller copies this value into that operation and calls `Cache.keepsOrder`.
+   * its confirmation is outstanding, and otherwise `CANNOT_FOLLOW`. To start another operation on
+   * the same slot without waiting, the caller copies this value into that operation and calls
+   * `Cache.keepsOrder`.
    */
-  batch = 0
+  batch: number = NO_PREDECESSOR
   /**
    * Normally 0. For a write that is resent because its response was lost: the time of the first
    * attempt, in ms since 1970. If the first attempt was executed, it created a version later than
@@ -378,7 +387,7 @@ export class Operation extends Item {
     this.refreshMs = 0
     this.event = null
     this.maxStaleMs = 0
-    this.batch = 0
+    this.batch = NO_PREDECESSOR
     this.firstSentMs = 0
     this.requester = null
     this.room = null

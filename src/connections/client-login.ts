@@ -20,7 +20,7 @@ import {
 import type { Cache } from '../cache/cache.ts'
 import type { Clock } from '../lib/clock.ts'
 import { CacheError } from '../model/errors.ts'
-import type { FaultBarrier } from '../requests/fault-barrier.ts'
+import type { ErrorBoundary } from '../requests/error-boundary.ts'
 import { UserCache } from '../requests/user-cache.ts'
 import { certificateName } from './client-tls.ts'
 
@@ -76,7 +76,7 @@ export interface Grant {
 
 export class ClientLogin {
   readonly #parts: ClientLoginParts
-  readonly #barrier: FaultBarrier
+  readonly #boundary: ErrorBoundary
   readonly #client: LoggedClient
   readonly #isLocal: boolean
   readonly #certificateName: string
@@ -96,11 +96,11 @@ export class ClientLogin {
   #grant: Grant | null = null
 
   /**
-   * The fault barrier catches exceptions that occur when the delayed response to a failed login is
+   * The error boundary catches exceptions that occur when the delayed response to a failed login is
    * sent.
    */
-  constructor(parts: ClientLoginParts, protocol: ProtocolName, socket: Socket, barrier: FaultBarrier) {
-    this.#barrier = barrier
+  constructor(parts: ClientLoginParts, protocol: ProtocolName, socket: Socket, boundary: ErrorBoundary) {
+    this.#boundary = boundary
     const { remoteAddress, remotePort, localAddress } = socket
     this.#parts = parts
     this.#client = { protocol, address: `${remoteAddress}:${remotePort}` }
@@ -220,7 +220,7 @@ export class ClientLogin {
     else
       clock.after(
         delayMs,
-        this.#barrier.around(() => done(error)),
+        this.#boundary.around(() => done(error)),
       )
   }
 

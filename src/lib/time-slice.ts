@@ -11,7 +11,7 @@ import type { Clock } from './clock.ts'
  * The length of a slice outside the request queue. A command that is running when the time is up
  * still completes. Lower: ordinary pipelines wait behind long requests.
  */
-export const TIME_SLICE_MS = 2
+const TIME_SLICE_MS = 2
 /** While a time slice is running, the clock is read only once per this many short steps of work. */
 const STEPS_PER_CLOCK_READ = 16
 

@@ -23,8 +23,8 @@
  * meanwhile, in case the process ends. A failed sync is still a gap, because the kernel may have
  * dropped the pages. So is an overflow on a replica, whose stream never waits for the disk.
  *
- * Only a snapshot frees space, so the log of a store never takes the room of one in progress. The
- * primary counts that room as used, and a replica accepts a gap instead.
+ * Only a snapshot frees space, so the log of a store never takes the space of one in progress. The
+ * primary counts that space as used, and a replica accepts a gap instead.
  */
 
 import { AssertionError } from 'node:assert'
@@ -88,7 +88,7 @@ const BEHIND_BYTES = 4 * 1024 * 1024
 const RETRY_MS = 10_000
 const TOO_SLOW = 'the disk is slower than the changes'
 const NO_LOG = 'the log that belongs to the snapshot has failed'
-const NO_ROOM = 'the volume has no room for a snapshot'
+const NO_SPACE = 'the volume has no room for a snapshot'
 const TOO_LARGE = 'a transaction or script has written more than the log can hold'
 
 export interface DiskLogParts extends SnapshotParts {
@@ -266,17 +266,17 @@ export class DiskLog implements StoreLog {
   }
 
   /** The space that will be free when the waiting changes and the running snapshot are written. */
-  get #roomBytes(): number {
+  get #availableBytes(): number {
     const { capacityBytes, freeBytes } = this.#folder
     if (capacityBytes === 0) return Number.POSITIVE_INFINITY
-    return freeBytes - this.#waitingBytes - this.#snapshotRoomBytes
+    return freeBytes - this.#waitingBytes - this.#snapshotSpaceBytes
   }
 
   /**
    * The disk space to reserve for the rest of the running snapshot. If deleting the replaced files
    * will not free enough space for the next snapshot, the shortfall is reserved too.
    */
-  get #snapshotRoomBytes(): number {
+  get #snapshotSpaceBytes(): number {
     if (this.#snapshot === null) return 0
     const bytes = this.#dataBytes
     return Math.max(0, bytes - this.#snapshot.bytes) + Math.max(0, bytes - this.#folder.replacedBytes)
@@ -287,7 +287,7 @@ export class DiskLog implements StoreLog {
   }
 
   get #isFull(): boolean {
-    return this.#parts.isStore && this.#roomBytes < this.#reserveBytes
+    return this.#parts.isDurable && this.#availableBytes < this.#reserveBytes
   }
 
   /**
@@ -296,7 +296,7 @@ export class DiskLog implements StoreLog {
    */
   get #displacesSnapshot(): boolean {
     if (this.#snapshot === null || !this.#collects || this.syncsWrites) return false
-    return this.#parts.isStore && this.#roomBytes < this.#reserveBytes / 2
+    return this.#parts.isDurable && this.#availableBytes < this.#reserveBytes / 2
   }
 
   get #isFailing(): boolean {
@@ -307,9 +307,9 @@ export class DiskLog implements StoreLog {
    * Whether a store should skip a snapshot because it would not fit on the volume. Applies only
    * while the log is intact, because the attempt would use up space that the log needs.
    */
-  get #lacksSnapshotRoom(): boolean {
-    const { isStore, store } = this.#parts
-    return isStore && this.#file !== null && !this.hasGap && this.#roomBytes < store.stats().bytes
+  get #lacksSnapshotSpace(): boolean {
+    const { isDurable, store } = this.#parts
+    return isDurable && this.#file !== null && !this.hasGap && this.#availableBytes < store.stats().bytes
   }
 
   get windowBytes(): number {
@@ -321,7 +321,7 @@ export class DiskLog implements StoreLog {
   }
 
   get admission(): StoreLog['admission'] {
-    if (!this.#parts.isStore) return 'accept'
+    if (!this.#parts.isDurable) return 'accept'
     if (this.#isFailing) return 'refuse'
     return this.#file === null || this.#backlog.exceedsWindow(this.#waitingBytes) ? 'wait' : 'accept'
   }
@@ -333,7 +333,7 @@ export class DiskLog implements StoreLog {
 
   noteWritten(bytes: number): void {
     this.#folder.noteWritten(bytes)
-    if (this.#parts.isStore) this.#dataBytes = this.#parts.store.stats().bytes
+    if (this.#parts.isDurable) this.#dataBytes = this.#parts.store.stats().bytes
   }
 
   stats(): DiskLogStats {
@@ -473,7 +473,7 @@ export class DiskLog implements StoreLog {
    */
   rewrite(): boolean {
     if (this.#rewrite !== 'none' || this.#closing !== null || this.#isClosed) return false
-    if (this.#lacksSnapshotRoom) this.#rewriteFailed(new Error(NO_ROOM))
+    if (this.#lacksSnapshotSpace) this.#rewriteFailed(new Error(NO_SPACE))
     else {
       this.#rewrite = 'due'
       this.#proceed()
@@ -637,7 +637,7 @@ export class DiskLog implements StoreLog {
   }
 
   #written(bytes: number, changes: number): void {
-    const { isStore, sync } = this.#parts
+    const { isDurable, sync } = this.#parts
     this.#logBytes += bytes
     this.#backlog.writtenBytes += bytes
     this.noteWritten(bytes)
@@ -651,19 +651,19 @@ export class DiskLog implements StoreLog {
       this.#backlog.settle(this.#backlog.writtenBytes)
     }
     this.#syncEarly()
-    const minBytes = isStore ? Math.min(MIN_REWRITE_BYTES, this.#roomBytes * FREE_SHARE) : MIN_REWRITE_BYTES
+    const minBytes = isDurable ? Math.min(MIN_REWRITE_BYTES, this.#availableBytes * FREE_SHARE) : MIN_REWRITE_BYTES
     const isLarge = this.#logBytes > Math.max(minBytes, this.#snapshotBytes * LOG_SHARE)
     // On a small volume, the log gets only half of the space that the next snapshot does not need.
-    const spareBytes = this.#roomBytes - this.#dataBytes - this.#reserveBytes
-    const isTight = isStore && this.#logBytes > Math.max(spareBytes, this.#reserveBytes / 2)
+    const spareBytes = this.#availableBytes - this.#dataBytes - this.#reserveBytes
+    const isTight = isDurable && this.#logBytes > Math.max(spareBytes, this.#reserveBytes / 2)
     // If a snapshot would not fit, postpone the rewrite without reporting a failure. The files that
     // the last snapshot has replaced may not have been deleted yet.
-    if ((isLarge || isTight) && !this.#needsRetry && !this.#lacksSnapshotRoom) this.rewrite()
+    if ((isLarge || isTight) && !this.#needsRetry && !this.#lacksSnapshotSpace) this.rewrite()
   }
 
   #syncEarly(): void {
-    const { isStore, sync } = this.#parts
-    const isDue = isStore && sync === 'everysec' && this.#syncs === 0 && this.#backlog.needsSync
+    const { isDurable, sync } = this.#parts
+    const isDue = isDurable && sync === 'everysec' && this.#syncs === 0 && this.#backlog.needsSync
     if (isDue && this.#file !== null) this.#sync(this.#file)
   }
 
@@ -706,7 +706,7 @@ export class DiskLog implements StoreLog {
   }
 
   #beginLog(): void {
-    const { disk, isStore, owner, store } = this.#parts
+    const { disk, isDurable, owner, store } = this.#parts
     const number = this.#lastNumber + 1
     const created = (file: DiskFile | Error): void => {
       this.#next = null
@@ -720,9 +720,9 @@ export class DiskLog implements StoreLog {
     const create = (): void => disk.create(`log-${number}`, fileHeader(owner), created)
     this.#rewrite = 'running'
     this.#next = 'creating'
-    if (isStore) this.#folder.prepareSnapshot(create)
+    if (isDurable) this.#folder.prepareSnapshot(create)
     else if (this.#gapAfter === null || this.syncsWrites) create()
-    else this.#folder.makeRoom(store.stats().bytes, create)
+    else this.#folder.freeSpace(store.stats().bytes, create)
     // Write the next batch only at the end of this turn of the event loop. A transaction or script
     // may be running right now, and its writes must not be split between two batches.
     this.#proceedSoon()
@@ -762,8 +762,8 @@ export class DiskLog implements StoreLog {
     this.#needsRetry = false
     this.#mayRepeatWrite = true
     if (this.#waitingBytes === 0) this.#isStuck = false
-    if (this.#lacksSnapshotRoom) {
-      this.#rewriteFailed(new Error(NO_ROOM))
+    if (this.#lacksSnapshotSpace) {
+      this.#rewriteFailed(new Error(NO_SPACE))
       return
     }
     const { changes } = this
@@ -806,7 +806,7 @@ export class DiskLog implements StoreLog {
 
   /** Handles a failure that leaves the files intact, so that a store can try again. */
   #writeFailed(error: Error): void {
-    if (!this.#parts.isStore || !this.#collects || this.hasGap || this.#closing !== null) {
+    if (!this.#parts.isDurable || !this.#collects || this.hasGap || this.#closing !== null) {
       this.#failed(error)
       return
     }
@@ -872,7 +872,7 @@ export class DiskLog implements StoreLog {
     else if (this.#kept !== null && this.#writtenChanges >= this.#kept.changes) this.#kept = null
     const after = this.#gapAfter ?? this.#kept?.after
     if (after === undefined) this.#folder.unmarkGap()
-    else this.#folder.markGap(after, !this.#parts.isStore)
+    else this.#folder.markGap(after, !this.#parts.isDurable)
   }
 
   #logAdmission(): void {
@@ -893,7 +893,7 @@ export class DiskLog implements StoreLog {
     this.#logAdmission()
     this.#mayRepeatWrite = true
     if (this.#isStuck) this.#proceed()
-    // A snapshot makes room if the files have many replaced or expired entries.
+    // A snapshot frees space if the files have many replaced or expired entries.
     this.#needsRetry ||= this.#isFull && this.#rewrite === 'none'
     if (this.#needsRetry && clock.now() - this.#retriedMs >= RETRY_MS && this.rewrite()) this.#retriedMs = clock.now()
     const isDue = sync === 'everysec' && this.#unsyncedSinceMs !== null && this.#syncs === 0

@@ -36,7 +36,7 @@ export interface PersistenceOptions {
    * A store loads the entries that lost changes may have replaced (`recovery.ts`), and slows or
    * refuses writes rather than lose changes (`disk-log.ts`).
    */
-  readonly isStore: boolean
+  readonly isDurable: boolean
 }
 
 export class Persistence {
@@ -56,7 +56,7 @@ export class Persistence {
   static async open(
     path: string,
     owner: Owner,
-    { isStore, sync }: PersistenceOptions,
+    { isDurable, sync }: PersistenceOptions,
     { background, checkCopies, clock, logger, store }: PersistenceParts,
   ): Promise<Persistence> {
     await mkdir(path, { recursive: true })
@@ -69,13 +69,13 @@ export class Persistence {
     const startedMs = clock.now()
     try {
       await disk.checkWritable()
-      const recovered = await new Recovery(store, clock, isStore).run(disk, owner)
+      const recovered = await new Recovery(store, clock, isDurable).run(disk, owner)
       if (isLost) throw new Error(`another process has taken the data directory ${path}`)
       for (const record of recovered.copies) refuseMalformed('a record of copies', () => checkCopies(record))
-      reportLosses(recovered, isStore, logger)
+      reportLosses(recovered, isDurable, logger)
       const { records } = recovered
       logger.info({ records, ms: Math.round(clock.now() - startedMs), dataDir: path }, 'data loaded from disk')
-      const log = new DiskLog({ background, clock, disk, isStore, logger, owner, store, sync, recovered })
+      const log = new DiskLog({ background, clock, disk, isDurable, logger, owner, store, sync, recovered })
       lock.onLost = () => log.abandon()
       store.log = log
       return new Persistence(log, lock)

@@ -114,7 +114,7 @@ export class LogFolder {
    * enough. Call this only if these files are outdated because later changes were lost. The `gap-`
    * files that mark them as outdated are kept, in case a deletion fails.
    */
-  makeRoom(bytes: number, then: () => void): void {
+  freeSpace(bytes: number, then: () => void): void {
     const remove = (sizes: FileSizes, done: () => void): void => {
       const files = [...sizes.keys()].filter((name) => anyNumberOf(name) >= 0 && numberOf(name, 'gap') < 0)
       const usedBytes = files.reduce((sum, name) => sum + (sizes.get(name) as number), 0)

@@ -53,7 +53,7 @@ export interface SnapshotParts {
   readonly owner: Owner
   readonly store: LoggedStore
   /** Whether writers wait for the disk (`partition=refuse`). */
-  readonly isStore: boolean
+  readonly isDurable: boolean
 }
 
 /** The log that began with the snapshot. */
@@ -191,7 +191,7 @@ export class Snapshot {
       this.bytes += bytes
       this.#log.noteWritten(bytes)
       // One sync of the whole snapshot would hold up the syncs of the log, for which writers wait.
-      if (this.#parts.isStore && this.bytes - this.#syncedBytes >= this.#log.windowBytes) sync()
+      if (this.#parts.isDurable && this.bytes - this.#syncedBytes >= this.#log.windowBytes) sync()
       else written()
     }
     this.#file?.write(batch.finish(), this.#then(count))

@@ -12,7 +12,7 @@ import type { Cache } from '../cache/cache.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
 import { CacheError } from '../model/errors.ts'
 import type { ChangeListener, KeyEvent } from '../model/key-event.ts'
-import { FaultBarrier } from './fault-barrier.ts'
+import { ErrorBoundary } from './error-boundary.ts'
 
 /**
  * Limit for the key watches of one protocol server, because each change of a key is compared with
@@ -41,8 +41,8 @@ export interface Change {
 const RESET: Change = { cause: 'reset', key: '' }
 
 export interface WatchOutput {
-  /** The fault barrier of the request. An exception that it catches also stops the watch. */
-  readonly barrier: FaultBarrier
+  /** The error boundary of the request. An exception that it catches also stops the watch. */
+  readonly boundary: ErrorBoundary
   /** Sends a batch of changes to the client. Calls `sent` when the connection has accepted it. */
   write(changes: readonly Change[], sent: () => void): void
   /** Called when this member ends the watch. The client should start a new one. */
@@ -85,11 +85,11 @@ export class KeyWatches {
     // happen because a gRPC client can send its request message long after the headers that carry
     // its login.
     if (access.configured && access.user(user.name) !== user) throw usersChanged()
-    const barrier = new FaultBarrier((error) => {
+    const boundary = new ErrorBoundary((error) => {
       stop()
-      output.barrier.fail(error)
+      output.boundary.fail(error)
     })
-    const watch = new Watch(prefix.toString('latin1'), user, output, barrier.clock(clock))
+    const watch = new Watch(prefix.toString('latin1'), user, output, boundary.clock(clock))
     const stopObserving = cache.cluster.observe(watch, () => watch.reset())
     const stop = (): void => {
       this.#watches.delete(output)
@@ -109,7 +109,7 @@ export class KeyWatches {
   #endAll(reason: CacheError): void {
     for (const [output, stop] of this.#watches) {
       stop()
-      output.barrier.around(() => output.end(reason))()
+      output.boundary.around(() => output.end(reason))()
     }
   }
 }

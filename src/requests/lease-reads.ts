@@ -18,7 +18,7 @@ import type { Logger } from '../lib/logger.ts'
 import type { Entry } from '../model/entry.ts'
 import { CacheError } from '../model/errors.ts'
 import type { Version } from '../model/version.ts'
-import { rethrowIfFatal } from './fault-barrier.ts'
+import { rethrowIfFatal } from './error-boundary.ts'
 import { type Attempt, KeyWaiters } from './key-waiters.ts'
 
 const RETRY_MS = 100

@@ -576,12 +576,7 @@ export class SlabStore implements Store {
    * n), and each further one O(1). If few keys have the suffix, the first result costs O(keys with
    * the suffix), and each further one O(log n).
    */
-  search(
-    query: SearchQuery,
-    nowMs: number,
-    maxSteps: number,
-    visit: (entry: Entry) => boolean,
-  ): Buffer | null {
+  search(query: SearchQuery, nowMs: number, maxSteps: number, visit: (entry: Entry) => boolean): Buffer | null {
     while (!this.prepareSearch(query, nowMs, INDEX_STEPS));
     return this.#search.search(query, nowMs, maxSteps, visit)
   }

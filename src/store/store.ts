@@ -420,12 +420,7 @@ export interface Store {
    * that exist during the whole search are visited exactly once. Unless `prepareSearch` has
    * returned true, the search first builds its index, which takes O(n log n).
    */
-  search(
-    query: SearchQuery,
-    nowMs: number,
-    maxSteps: number,
-    visit: (entry: Entry) => boolean,
-  ): Buffer | null
+  search(query: SearchQuery, nowMs: number, maxSteps: number, visit: (entry: Entry) => boolean): Buffer | null
 
   /**
    * Visits the live entries whose keys start with `prefix`, in any order, until `visit` returns

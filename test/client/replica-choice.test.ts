@@ -17,7 +17,7 @@ interface Scene {
   readonly clock: FakeClock
   /** Reads a key of `a`, and returns how many of the reads each member has received. */
   readonly spread: (key?: string) => Promise<string>
-  /** Reads until the client has the lanes for this result of `spread`. */
+  /** Reads until the client has the outboxes for this result of `spread`. */
   readonly untilSpread: (expected: string) => Promise<void>
 }
 

@@ -1,5 +1,5 @@
 /**
- * The router, its lanes and connections with a misbehaving server: retries, and the order of
+ * The router, its outboxes and connections with a misbehaving server: retries, and the order of
  * replies. Time is virtual, the sockets are real.
  */
 import { suite } from 'uvu'
@@ -253,7 +253,7 @@ test('every command is retried after TRYAGAIN, with a delay', () =>
 test('a write that may have been executed is retried only if it is repeatable', () =>
   scene(
     ([name], peer) => {
-      const doubtful = '-OUTCOMEUNKNOWN the link broke: the write may have been executed\r\n'
+      const doubtful = '-OUTCOMEUNKNOWN the outbox broke: the write may have been executed\r\n'
       peer.send(String(name) === 'SET' && peer.server.heard.length > 2 ? '+OK\r\n' : doubtful)
     },
     async ({ client, server, clock }) => {

@@ -6,7 +6,7 @@ import { ClientLogin, type Permission } from '../../src/connections/client-login
 import { SILENT } from '../../src/lib/logger.ts'
 import type { CacheError } from '../../src/model/errors.ts'
 import { accessWith, INDEX } from '../support/access.ts'
-import { THROWING } from '../support/barriers.ts'
+import { THROWING } from '../support/boundaries.ts'
 import { FakeCache } from '../support/fake-cache.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 

@@ -22,9 +22,9 @@ const FAULTS: Record<string, (first: number) => FakeDisk['fault']> = {
   'a broken disk': (first) => (number) => (number >= first ? EIO : 0),
 }
 
-function start(files?: FakeDisk['files'], sync?: SyncMode, isStore = false): Promise<Process> {
+function start(files?: FakeDisk['files'], sync?: SyncMode, isDurable = false): Promise<Process> {
   const clock = new FakeClock()
-  return Process.start(clock, new FakeDisk(clock, files), sync, storeOf(2 ** 23), isStore)
+  return Process.start(clock, new FakeDisk(clock, files), sync, storeOf(2 ** 23), isDurable)
 }
 
 function versions(process: Process): number[] {
@@ -62,7 +62,7 @@ async function usedFiles(): Promise<FakeDisk['files']> {
 async function eachFault(
   sync: SyncMode,
   check: (process: Process, confirmed: number[], fault: string, label: string) => Promise<void>,
-  isStore = false,
+  isDurable = false,
 ): Promise<void> {
   const files = await usedFiles()
   for (let seed = 1; seed <= rounds(1, 5); seed++) {
@@ -75,7 +75,7 @@ async function eachFault(
       for (let call = firstCall; call <= plain.disk.callsTotal; call++) {
         const disk = new FakeDisk(clock, files)
         disk.fault = faultAt(call)
-        const process = await Process.start(clock, disk, sync, storeOf(2 ** 23), isStore)
+        const process = await Process.start(clock, disk, sync, storeOf(2 ** 23), isDurable)
         await check(process, work(process, seed, 100), fault, `${sync}, seed ${seed}: ${fault} at call ${call}`)
       }
     }

@@ -30,7 +30,7 @@ export class Process {
     store: Store,
     recovered: Recovered,
     sync: SyncMode,
-    isStore: boolean,
+    isDurable: boolean,
   ) {
     this.clock = clock
     this.disk = disk
@@ -40,7 +40,7 @@ export class Process {
       background: new Background(clock),
       clock,
       disk,
-      isStore,
+      isDurable,
       logger: SILENT,
       owner: OWNER,
       store,
@@ -55,9 +55,16 @@ export class Process {
     disk: FakeDisk,
     sync: SyncMode = 'everysec',
     store: Store = storeOf(),
-    isStore: boolean = false,
+    isDurable: boolean = false,
   ): Promise<Process> {
-    return new Process(clock, disk, store, await new Recovery(store, clock, isStore).run(disk, OWNER), sync, isStore)
+    return new Process(
+      clock,
+      disk,
+      store,
+      await new Recovery(store, clock, isDurable).run(disk, OWNER),
+      sync,
+      isDurable,
+    )
   }
 
   /** `null` deletes the key. Returns false if the store is full. */

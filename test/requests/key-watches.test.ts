@@ -8,7 +8,7 @@ import { KeyWatches } from '../../src/requests/key-watches.ts'
 import { withServer } from '../protocols/grpc/running.ts'
 import { httpServer } from '../protocols/http/harness.ts'
 import { accessWith, INDEX } from '../support/access.ts'
-import { THROWING } from '../support/barriers.ts'
+import { THROWING } from '../support/boundaries.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { localCache } from '../support/local-cache.ts'
 import { deleteOf, setOf } from '../support/operations.ts'
@@ -27,7 +27,7 @@ function watching(prefix: string, keys: string = '~*') {
   const unread: (() => void)[] = []
   const start = (): (() => void) =>
     watches.start(Buffer.from(prefix), user, {
-      barrier: THROWING,
+      boundary: THROWING,
       write: (changes, sent) => {
         told.push(...(changes.length === 0 ? ['heartbeat'] : changes.map(({ cause, key }) => `${cause} ${key}`.trim())))
         unread.push(sent)

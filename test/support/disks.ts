@@ -33,7 +33,7 @@ export class Disks {
       background: node.background,
       clock,
       disk,
-      isStore: instance.partition === 'refuse',
+      isDurable: instance.partition === 'refuse',
       logger: SILENT,
       owner: ownerOf(instance),
       store,

@@ -1,21 +1,22 @@
 /**
- * Router: assigns each request to a lane (a request queue with its own connection), and decides
+ * Router: assigns each request to an outbox (a request queue with its own connection), and decides
  * about retries.
  *
  * Every member serves every key, so one connection would be enough. But its replies arrive in
  * order, so a request that waits for a crashed member would delay requests for all keys. Therefore
- * each member has a lane for its own keys, and a shared lane has all other requests. CLUSTER OWNERS
- * tells which member serves which key. A lane connects directly to its member, or through a
- * configured address if the member is not reachable from the client.
+ * each member has an outbox for its own keys, and a shared outbox has all other requests. CLUSTER
+ * OWNERS tells which member serves which key. An outbox connects directly to its member, or through
+ * a configured address if the member is not reachable from the client.
  *
- * Reads that a replica may serve use separate lanes, one for each member (`replica-choice.ts`). If
- * such a lane does not work, or an attempt has failed, the read takes the lane of its primary.
+ * Reads that a replica may serve use separate outboxes, one for each member (`replica-choice.ts`).
+ * If such an outbox does not work, or an attempt has failed, the read takes the outbox of its
+ * primary.
  *
  * | event | result |
  * |---|---|
  * | The connection was lost. The request was not sent completely, or it may be repeated | immediate retry, further retries after a delay |
  * | The connection was lost. The request may have been executed and may not be repeated | `OutcomeUnknownError` |
- * | MOVED or ASK: another member serves the key, nothing was executed | retry on the shared lane; the router reads the slot map again |
+ * | MOVED or ASK: another member serves the key, nothing was executed | retry on the shared outbox; the router reads the slot map again |
  * | TRYAGAIN: nothing was executed | retry after a delay |
  * | OUTCOMEUNKNOWN | retry after a delay if it may be repeated, else `OutcomeUnknownError` |
  * | any other error | the request fails |
@@ -29,8 +30,8 @@ import {
   TooManyRequestsError,
   UnreachableError,
 } from './errors.ts'
-import { Lane } from './lane.ts'
 import type { Settings } from './options.ts'
+import { Outbox } from './outbox.ts'
 import { ReplicaChoice } from './replica-choice.ts'
 import type { Request } from './request.ts'
 import { type Member, readSlotMap, type SlotMap } from './slot-map.ts'
@@ -66,8 +67,8 @@ const COPIES_AGE_MS = 30_000
 const MAP_PAUSE_MS = 500
 const REDIRECTS = new Set(['MOVED', 'ASK'])
 /**
- * The name under which `#lanes` stores the spare connection. The client opens that extra connection
- * only to fetch the slot map, when its other connections have stopped responding.
+ * The name under which `#outboxes` stores the spare connection. The client opens that extra
+ * connection only to fetch the slot map, when its other connections have stopped responding.
  */
 const SPARE = 'spare'
 const OWNERS = ['CLUSTER', 'OWNERS']
@@ -76,14 +77,14 @@ const COPIES = ['CLUSTER', 'COPIES']
 export class Router implements ConnectionOwner {
   readonly #settings: Settings
   readonly #backoff: Backoff
-  readonly #shared: Lane
+  readonly #shared: Outbox
   readonly #replicas: ReplicaChoice
   /**
-   * The lanes (request queues with their own connections), keyed by the `runId` of their member. A
-   * member can have two more lanes, keyed by its `runId` plus a suffix: one for writes that wait
-   * for replicas, and one for reads from replicas.
+   * The outboxes (request queues with their own connections), keyed by the `runId` of their member.
+   * A member can have two more outboxes, keyed by its `runId` plus a suffix: one for writes that
+   * wait for replicas, and one for reads from replicas.
    */
-  readonly #lanes = new Map<string, Lane>()
+  readonly #outboxes = new Map<string, Outbox>()
   readonly #connections = new Set<Connection>()
   /** All requests that are not settled yet. */
   readonly #calls = new Set<Request>()
@@ -103,7 +104,7 @@ export class Router implements ConnectionOwner {
     this.#settings = settings
     this.#backoff = new Backoff(BACKOFF, random)
     this.#replicas = new ReplicaChoice(settings)
-    this.#shared = new Lane(null, settings, this.#backoff, () => this.#connect(null))
+    this.#shared = new Outbox(null, settings, this.#backoff, () => this.#connect(null))
     this.#mapDueMs = clock.now() + FIRST_MAP_MS
     this.#next = Math.floor(random() * addresses.length)
   }
@@ -159,9 +160,9 @@ export class Router implements ConnectionOwner {
       request.redirected = true
       // The member that sent this redirect may be about to stop. So stop using the connection to
       // that member until the slot map has been fetched again.
-      const lane = this.#laneWith(connection)
-      if (lane !== undefined) lane.usable = false
-      lane?.retire()
+      const outbox = this.#outboxWith(connection)
+      if (outbox !== undefined) outbox.usable = false
+      outbox?.retire()
       this.#doubtMap()
       this.#route(request)
     } else if (reply.transient && request.repeatable) this.#retry(request, reply, true)
@@ -171,23 +172,23 @@ export class Router implements ConnectionOwner {
   silent(connection: Connection, silentMs: number): void {
     this.#doubtMap()
     this.#readMap()
-    if (this.#map !== null && this.#answering() === undefined) this.#openSpareLane()
+    if (this.#map !== null && this.#answering() === undefined) this.#openSpareOutbox()
     // Stop using a connection that has been silent for a whole request timeout, because a running
     // member would have replied by then, at least with TRYAGAIN.
-    if (silentMs >= this.#settings.requestTimeoutMs) this.#laneWith(connection)?.retire()
+    if (silentMs >= this.#settings.requestTimeoutMs) this.#outboxWith(connection)?.retire()
   }
 
   leaving(connection: Connection): void {
-    this.#laneWith(connection)?.retire()
+    this.#outboxWith(connection)?.retire()
     this.#doubtMap()
   }
 
   lost(connection: Connection, error: Error, unanswered: readonly Request[]): void {
     this.#connections.delete(connection)
-    const lane = this.#laneWith(connection)
-    if (lane !== undefined) lane.connection = null
+    const outbox = this.#outboxWith(connection)
+    if (outbox !== undefined) outbox.connection = null
     if (this.#state === 'closed') return
-    if (lane !== undefined) {
+    if (outbox !== undefined) {
       this.#counters.lost++
       this.#doubtMap()
     }
@@ -199,51 +200,51 @@ export class Router implements ConnectionOwner {
 
   #route(request: Request): void {
     this.#readMap()
-    const lane = this.#replicaLaneOf(request) ?? this.#laneOf(request)
-    lane.send(request)
+    const outbox = this.#replicaOutboxOf(request) ?? this.#outboxOf(request)
+    outbox.send(request)
   }
 
-  #replicaLaneOf({ key, redirected, effect, failures }: Request): Lane | undefined {
+  #replicaOutboxOf({ key, redirected, effect, failures }: Request): Outbox | undefined {
     if (key === undefined || effect !== 'read' || redirected || failures > 0) return undefined
     const member = this.#replicas.memberFor(key)
     if (member === undefined) return undefined
     const id = `${member.runId} replica`
-    const lane = this.#lanes.get(id) ?? this.#openLane(member, true)
-    this.#lanes.set(id, lane)
-    return lane.usable && lane.connection?.silent === false ? lane : undefined
+    const outbox = this.#outboxes.get(id) ?? this.#openOutbox(member, true)
+    this.#outboxes.set(id, outbox)
+    return outbox.usable && outbox.connection?.silent === false ? outbox : undefined
   }
 
   /**
-   * Returns the lane (request queue and connection) of the member that serves the request's key. If
-   * that member is unknown or not connected yet, returns the shared lane, which takes requests for
-   * any key.
+   * Returns the outbox (request queue and connection) of the member that serves the request's key.
+   * If that member is unknown or not connected yet, returns the shared outbox, which takes requests
+   * for any key.
    */
-  #laneOf({ key, redirected, effect }: Request): Lane {
+  #outboxOf({ key, redirected, effect }: Request): Outbox {
     const member = key === undefined || redirected ? undefined : this.#map?.ownerOf(key)
     if (member === undefined) return this.#shared
     const waitsForReplicas = effect !== 'read' && (this.#settings.ack ?? 'local') !== 'local'
     const id = waitsForReplicas ? `${member.runId} acknowledged` : member.runId
-    const lane = this.#lanes.get(id) ?? this.#openLane(member)
-    this.#lanes.set(id, lane)
-    return lane.usable ? lane : this.#shared
+    const outbox = this.#outboxes.get(id) ?? this.#openOutbox(member)
+    this.#outboxes.set(id, outbox)
+    return outbox.usable ? outbox : this.#shared
   }
 
-  #openLane(member: Member, acceptsReplicas: boolean = false): Lane {
-    // Only the lane's first connection goes directly to the member. If that connection is lost, the
-    // member may be dead, so the lane reconnects through the configured addresses: any other member
-    // can forward requests to the new primary.
+  #openOutbox(member: Member, acceptsReplicas: boolean = false): Outbox {
+    // Only the outbox's first connection goes directly to the member. If that connection is lost,
+    // the member may be dead, so the outbox reconnects through the configured addresses: any other
+    // member can forward requests to the new primary.
     let straight = member.online
-    const lane = new Lane(member, this.#settings, this.#backoff, () => {
+    const outbox = new Outbox(member, this.#settings, this.#backoff, () => {
       const to = straight ? member : null
       straight = false
       return this.#connect(to, acceptsReplicas)
     })
-    void lane.connect()
-    return lane
+    void outbox.connect()
+    return outbox
   }
 
-  #laneWith(connection: Connection): Lane | undefined {
-    return [this.#shared, ...this.#lanes.values()].find((lane) => lane.connection === connection)
+  #outboxWith(connection: Connection): Outbox | undefined {
+    return [this.#shared, ...this.#outboxes.values()].find((outbox) => outbox.connection === connection)
   }
 
   /**
@@ -313,8 +314,8 @@ export class Router implements ConnectionOwner {
    * map.
    */
   #answering(): Connection | undefined {
-    const lanes = [this.#shared, ...this.#lanes.values()]
-    return lanes.find(({ connection }) => connection?.silent === false)?.connection ?? undefined
+    const outboxes = [this.#shared, ...this.#outboxes.values()]
+    return outboxes.find(({ connection }) => connection?.silent === false)?.connection ?? undefined
   }
 
   /**
@@ -322,10 +323,11 @@ export class Router implements ConnectionOwner {
    * connections can lead to the same member. If that member stops responding, only another member
    * can report that it is dead. The spare connection is closed when the next slot map arrives.
    */
-  #openSpareLane(): void {
-    const lane = this.#lanes.get(SPARE) ?? new Lane(null, this.#settings, this.#backoff, () => this.#connect(null))
-    this.#lanes.set(SPARE, lane)
-    if (lane.retire()) void lane.connect()
+  #openSpareOutbox(): void {
+    const outbox =
+      this.#outboxes.get(SPARE) ?? new Outbox(null, this.#settings, this.#backoff, () => this.#connect(null))
+    this.#outboxes.set(SPARE, outbox)
+    if (outbox.retire()) void outbox.connect()
   }
 
   #readMap(): void {
@@ -354,13 +356,13 @@ export class Router implements ConnectionOwner {
   #useMap(map: SlotMap | null): void {
     this.#map = map
     const quiet = ![...this.#connections].some(({ silent }) => silent)
-    for (const [id, lane] of this.#lanes) {
-      const member = map?.members.get(lane.member?.runId ?? '')
-      // A lane that is meant for one member can end up connected to another member, through a
-      // configured address. Drop such a lane, so that the next request connects to the right member
-      // directly. Keep it, though, while any connection has stopped responding.
-      const detour = member?.online === true && lane.connection?.runId !== member.runId
-      if ((member === undefined || !lane.usable || (quiet && detour)) && lane.retire()) this.#lanes.delete(id)
+    for (const [id, outbox] of this.#outboxes) {
+      const member = map?.members.get(outbox.member?.runId ?? '')
+      // An outbox that is meant for one member can end up connected to another member, through a
+      // configured address. Drop such an outbox, so that the next request connects to the right
+      // member directly. Keep it, though, while any connection has stopped responding.
+      const detour = member?.online === true && outbox.connection?.runId !== member.runId
+      if ((member === undefined || !outbox.usable || (quiet && detour)) && outbox.retire()) this.#outboxes.delete(id)
     }
     for (const connection of this.#connections) {
       // The server at the other end of this connection counts as dead if the slot map marks it
@@ -370,7 +372,7 @@ export class Router implements ConnectionOwner {
         connection.destroy(
           new ConnectionLostError(connection.address.text, 'belongs to a member that the others have declared dead'),
         )
-      } else if (map?.members.get(connection.runId)?.online === false) this.#laneWith(connection)?.retire()
+      } else if (map?.members.get(connection.runId)?.online === false) this.#outboxWith(connection)?.retire()
     }
   }
 }

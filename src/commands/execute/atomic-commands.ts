@@ -21,7 +21,7 @@ import { CacheError, type Done, failureOf, isLimit } from '../../model/errors.ts
 import { slotIn, slotOf } from '../../model/slot.ts'
 import { DATABASES, storedKey } from '../../model/stored-key.ts'
 import { Cost, work } from '../../model/work.ts'
-import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
+import { rethrowIfFatal } from '../../requests/error-boundary.ts'
 import { MAX_MEMORY_BYTES } from '../../scripting/index.ts'
 import { type Arguments, argumentsOf, readArguments } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
@@ -128,7 +128,7 @@ export class AtomicCommands {
    */
   runAlone(call: AtomicCall, done: AtomicDone): void {
     const { session, protocol } = call
-    const { cache, clock, barrier, unreportedError } = session
+    const { cache, clock, boundary, unreportedError } = session
     const { room } = session
     const one = call.commands.at(0) as UnitCommand
     const { action, writes } = one.command
@@ -183,7 +183,7 @@ export class AtomicCommands {
         void outcomes.set(operations[i] as Operation, copyOutcome(outcome))
       // The result of a write cannot be dropped, so the limit must apply before it is executed.
       if (writes && room !== null) room.capBytes = MAX_RESULT_BYTES
-      executeMany(cache, clock, operations, barrier.around(save), barrier.around(advance))
+      executeMany(cache, clock, operations, boundary.around(save), boundary.around(advance))
     }
     advance(null)
   }
@@ -237,7 +237,7 @@ export class AtomicCommands {
             else if (result === FAILED) done(new CacheError('INTERNAL', 'internal error'), null)
             else done(null, result === KEYS_CHANGED ? null : result)
           } catch (fault) {
-            session.barrier.fail(fault)
+            session.boundary.fail(fault)
           }
         },
       },

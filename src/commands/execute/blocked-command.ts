@@ -6,7 +6,7 @@
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Timer } from '../../lib/clock.ts'
 import { CacheError } from '../../model/errors.ts'
-import { FaultBarrier } from '../../requests/fault-barrier.ts'
+import { ErrorBoundary } from '../../requests/error-boundary.ts'
 import type { Attempt, KeyWaiters } from '../../requests/key-waiters.ts'
 import { argumentsOf } from '../arguments.ts'
 import { KEYS_BEFORE_LAST, MOVED_KEYS } from '../table/builders.ts'
@@ -80,7 +80,7 @@ export class BlockedCommand {
         }
         // If this attempt of the blocked command throws, reject the attempt's promise. Otherwise
         // the other clients that are blocked on the same keys would wait forever for their turn.
-        const barrier = new FaultBarrier(reject)
+        const boundary = new ErrorBoundary(reject)
         const tryNext = (found: Attempt): void => {
           session.room?.release()
           const part = parts.shift()
@@ -99,7 +99,7 @@ export class BlockedCommand {
               session.clock.after(RETRY_MS, () => resolve(this.#ended ? 'unfit' : attempt()))
             } else finish(...result)
           }
-          atomic.runAlone(part, barrier.around(tried))
+          atomic.runAlone(part, boundary.around(tried))
         }
         const begin = (fixed: AtomicCall | CacheError): void => {
           if (fixed instanceof CacheError) {
@@ -114,11 +114,11 @@ export class BlockedCommand {
         }
         pinned.then(begin).catch(reject)
       }).catch((error) => {
-        session.barrier.fail(error)
+        session.boundary.fail(error)
         return 'unfit'
       })
     this.#protocol = protocol
-    this.#done = session.barrier.around(done)
+    this.#done = session.boundary.around(done)
     // If the timeout expires before the command was ever attempted, attempt it once, so that a very
     // short timeout does not miss data that is already there.
     const succeedsAtLast = async (): Promise<boolean> => isFirst && (await attempt()) === 'done'

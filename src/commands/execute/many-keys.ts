@@ -49,7 +49,7 @@ export function executeKeys(
   executed: number,
   done: (write: (reply: ReplyWriter) => void) => void,
 ): void {
-  const { cache, order, barrier } = session
+  const { cache, order, boundary } = session
   const { writes } = command
   const action = command.action as ManyOperations
   const batched = executed > 0 ? keyBatch.takeValues() : undefined
@@ -67,7 +67,7 @@ export function executeKeys(
       if (held > maxManyBytes) outcomes.fill(null)
       else outcomes[index] = copyOutcome(outcome)
     } catch (fault) {
-      barrier.fail(fault)
+      boundary.fail(fault)
     }
   }
   const finish = (error: CacheError | null): void => {
@@ -79,7 +79,7 @@ export function executeKeys(
         else reply.error(errorText(error, operations[0]?.code ?? Op.Get, partly && !isUnit))
       })
     } catch (fault) {
-      barrier.fail(fault)
+      boundary.fail(fault)
     }
   }
   if (isUnit) {

@@ -76,7 +76,7 @@ export function askOthers(call: Call, done: Done<string[]>): void {
   const { args, cache, session } = call
   const words = Array.from({ length: args.count }, (_, i) => args.copy(i))
   const answered = mapDone(done, (results: readonly Buffer[]) => results.map(String))
-  cache.cluster.ask(membersFor(call), PART, words, session.barrier.around(answered))
+  cache.cluster.ask(membersFor(call), PART, words, session.boundary.around(answered))
 }
 
 /**

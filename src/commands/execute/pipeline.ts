@@ -314,7 +314,7 @@ export class Pipeline implements RequestOwner {
       if (!this.#closed) this.#writeReply(request, result)
       this.#finish(request)
     } catch (error) {
-      this.#session.barrier.fail(error)
+      this.#session.boundary.fail(error)
     }
   }
 

@@ -164,17 +164,17 @@ export class TransactionUnit {
   }
 
   #runOperations(steps: readonly Step[], lists: readonly Operation[][], done: (failure: Failure) => void): void {
-    const { order, barrier } = this.#options.session
+    const { order, boundary } = this.#options.session
     const required = this.#watches.map(requirement)
     const operations = required.concat(...lists)
     for (const [i, operation] of required.entries()) operation.skipCount = operations.length - i - 1
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
-    const save = barrier.around((index: number, outcome: Outcome) => {
+    const save = boundary.around((index: number, outcome: Outcome) => {
       outcomes[index] = copyOutcome(outcome)
       this.isOverLimit ||= isLimit(outcome.error, false)
       this.#hold(outcomeBytes(outcome))
     })
-    const finish = barrier.around((error: CacheError | null) => {
+    const finish = boundary.around((error: CacheError | null) => {
       if (error !== null) done(fail(steps, error))
       else if (required.some((_, i) => outcomes[i]?.requirementMet === false)) done('changed')
       else {

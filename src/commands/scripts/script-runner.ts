@@ -284,7 +284,7 @@ export class ScriptRunner implements Scripts {
     const sha = isSha ? given.toString('latin1').toLowerCase() : ''
     const known = isSha ? this.#options.scripts.get(sha) : this.#compiled(given, session)
     if (known !== undefined) found(known)
-    else this.#find(sha, session.barrier.around(found))
+    else this.#find(sha, session.boundary.around(found))
   }
 
   #runInSlices(session: Session, input: ScriptInput, readOnly: boolean, done: (reply: Buffer | string) => void): void {
@@ -362,7 +362,7 @@ export class ScriptRunner implements Scripts {
     let seeded: ScriptInput | null = null
     const { tracking } = session
     const read = tracking?.current ?? null
-    if (!overlaps(input, session)) session.order.bar()
+    if (!overlaps(input, session)) session.order.makeBarrier()
     return {
       readOnly,
       bytes: input.script.body.length,

@@ -13,7 +13,7 @@ import type { ResponseRoom } from '../../cache/response-room.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { CacheError } from '../../model/errors.ts'
 import { Timing } from '../../model/timing.ts'
-import { FaultBarrier } from '../../requests/fault-barrier.ts'
+import { ErrorBoundary } from '../../requests/error-boundary.ts'
 import type { LeaseReads } from '../../requests/lease-reads.ts'
 import type { TimeBudget } from '../../scripting/index.ts'
 import { RequestOrder } from '../execute/request-order.ts'
@@ -381,7 +381,7 @@ export class Session implements Requester, ErrorCounter {
   readonly shardChannels = new Set<string>()
   readonly patterns = new Set<string>()
   /** Wraps the callbacks of commands, so that an exception in one closes only this connection. */
-  readonly barrier = new FaultBarrier((error) => this.control.fail(error))
+  readonly boundary = new ErrorBoundary((error) => this.control.fail(error))
   #guardedCache: Cache | null = null
   #guardedClock: Clock | null = null
 
@@ -427,7 +427,7 @@ export class Session implements Requester, ErrorCounter {
    * The wrapper has a cost, so commands on hot paths do not use it.
    */
   get guardedCache(): Cache {
-    this.#guardedCache ??= this.barrier.cache(this.cache)
+    this.#guardedCache ??= this.boundary.cache(this.cache)
     return this.#guardedCache
   }
 
@@ -445,7 +445,7 @@ export class Session implements Requester, ErrorCounter {
    * connection.
    */
   get clock(): Clock {
-    this.#guardedClock ??= this.barrier.clock(this.server.clock)
+    this.#guardedClock ??= this.boundary.clock(this.server.clock)
     return this.#guardedClock
   }
 

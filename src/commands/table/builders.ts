@@ -136,7 +136,7 @@ export function replyWhen<T = void>(
       write(later?.reply ?? call.reply, result)
       later?.finish()
     } catch (error) {
-      call.session.barrier.fail(error)
+      call.session.boundary.fail(error)
     }
   })
   if (!isDone) later = call.later()

@@ -9,7 +9,7 @@ import type { ResponseRoom } from '../../cache/response-room.ts'
 import type { Grant, LoginDone, Permission } from '../../connections/client-login.ts'
 import { CacheError } from '../../model/errors.ts'
 import type { Timing } from '../../model/timing.ts'
-import type { FaultBarrier } from '../../requests/fault-barrier.ts'
+import type { ErrorBoundary } from '../../requests/error-boundary.ts'
 import type { UserCache } from '../../requests/user-cache.ts'
 import type { Connections } from './connection.ts'
 import type { Methods } from './method.ts'
@@ -64,10 +64,10 @@ export class CallLogins {
   }
 
   /** Returns the cache, restricted to the permissions of the user of an authorized call. */
-  cacheOf(metadata: Metadata, timing: Timing, barrier: FaultBarrier): UserCache {
+  cacheOf(metadata: Metadata, timing: Timing, boundary: ErrorBoundary): UserCache {
     const authorized = this.#calls.get(metadata)
     if (authorized === undefined) throw new Error('the call is not authorized')
-    return authorized.grant.cache.forRequest(timing, barrier, authorized.call.room)
+    return authorized.grant.cache.forRequest(timing, boundary, authorized.call.room)
   }
 
   ended(metadata: Metadata): void {

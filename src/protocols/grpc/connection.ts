@@ -16,7 +16,7 @@ import { sentBytes } from '../../connections/shared-read-buffer.ts'
 import { Budget } from '../../lib/budget.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
-import { FaultBarrier } from '../../requests/fault-barrier.ts'
+import { ErrorBoundary } from '../../requests/error-boundary.ts'
 
 type ConnectionParts = ClientLoginParts & { readonly logger: Logger }
 
@@ -58,14 +58,14 @@ export class Connection implements MemoryClient, InputFlow {
   #decompressed: Promise<unknown> = Promise.resolve()
 
   constructor(socket: Socket, loginParts: ConnectionParts, clientMemory: ClientMemory) {
-    const barrier = new FaultBarrier((error) => {
+    const boundary = new ErrorBoundary((error) => {
       loginParts.logger.error({ err: error }, 'internal error')
       socket.destroy()
     })
-    this.login = new ClientLogin(loginParts, 'grpc', socket, barrier)
+    this.login = new ClientLogin(loginParts, 'grpc', socket, boundary)
     this.budget = new Budget(clientMemory.limits.connectionBytes * BUDGET_SHARE)
     this.socket = socket
-    this.#clock = barrier.clock(loginParts.clock)
+    this.#clock = boundary.clock(loginParts.clock)
     this.#account = clientMemory.open(this, this)
     socket.once('close', () => {
       this.#waiting.length = 0

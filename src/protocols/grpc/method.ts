@@ -17,7 +17,7 @@ import type { Logger } from '../../lib/logger.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import { Timing } from '../../model/timing.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
-import { FaultBarrier, rethrowIfFatal } from '../../requests/fault-barrier.ts'
+import { ErrorBoundary, rethrowIfFatal } from '../../requests/error-boundary.ts'
 import type { UserCache } from '../../requests/user-cache.ts'
 import { statusOf } from './status.ts'
 
@@ -96,13 +96,13 @@ export interface MethodContext {
 /** Returns the handlers for grpc-js. `cacheOf` returns the cache for the user of a call. */
 export function implementationOf(
   methods: Methods,
-  logins: { cacheOf(metadata: Metadata, timing: Timing, barrier: FaultBarrier): UserCache },
+  logins: { cacheOf(metadata: Metadata, timing: Timing, boundary: ErrorBoundary): UserCache },
   { clock, logger, requests }: MethodContext,
 ): UntypedServiceImplementation {
   const handlerOf = ({ run }: Method): UntypedHandleCall => {
     const handler = (call: Call, respond?: sendUnaryData<unknown>): void => {
       const timing = new Timing(clock).start()
-      const cache = logins.cacheOf(call.metadata, timing, new FaultBarrier(fail))
+      const cache = logins.cacheOf(call.metadata, timing, new ErrorBoundary(fail))
       // Only unary calls go to the slow log and to traces. The duration of a streamed response
       // depends on how fast its client reads.
       const callback: typeof respond =

@@ -13,7 +13,7 @@ import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import type { Entry } from '../../model/entry.ts'
 import { CacheError } from '../../model/errors.ts'
-import type { FaultBarrier } from '../../requests/fault-barrier.ts'
+import type { ErrorBoundary } from '../../requests/error-boundary.ts'
 import type { GrpcCounters } from './grpc-stats.ts'
 import { type EntryMessage, entryMessage, type SearchRequest, type SearchResponse } from './messages.ts'
 import { statusOf } from './status.ts'
@@ -34,7 +34,7 @@ export interface SearchStreamOptions {
 export class SearchStream {
   readonly #call: SearchCall
   readonly #scan: Scan
-  readonly #barrier: FaultBarrier
+  readonly #boundary: ErrorBoundary
   readonly #options: SearchStreamOptions
   readonly #limit: number
   #entries: EntryMessage[] = []
@@ -45,11 +45,11 @@ export class SearchStream {
   #deadline: Timer | null = null
   #ended = false
 
-  constructor(call: SearchCall, scan: Scan, barrier: FaultBarrier, options: SearchStreamOptions) {
-    this.#barrier = barrier
+  constructor(call: SearchCall, scan: Scan, boundary: ErrorBoundary, options: SearchStreamOptions) {
+    this.#boundary = boundary
     this.#call = call
     this.#scan = scan
-    this.#options = { ...options, clock: barrier.clock(options.clock) }
+    this.#options = { ...options, clock: boundary.clock(options.clock) }
     this.#limit = call.request.limit === 0 ? Number.POSITIVE_INFINITY : call.request.limit
   }
 
@@ -119,7 +119,7 @@ export class SearchStream {
     }
     this.#call.write(
       { entries, cursor },
-      this.#barrier.around(() => {
+      this.#boundary.around(() => {
         this.#stall?.cancel()
         if (!this.#ended) next()
       }),

@@ -23,7 +23,7 @@ import type { Entry } from '../../model/entry.ts'
 import { CacheError, type Done, publicCode } from '../../model/errors.ts'
 import { Timing } from '../../model/timing.ts'
 import type { FinishedRequest, RequestLog } from '../../observability/request-log.ts'
-import { FaultBarrier, rethrowIfFatal } from '../../requests/fault-barrier.ts'
+import { ErrorBoundary, rethrowIfFatal } from '../../requests/error-boundary.ts'
 import type { UserCache } from '../../requests/user-cache.ts'
 import type { HttpConnection } from './connection.ts'
 import { commandErrorBody, errorBody, toCacheError } from './error-response.ts'
@@ -74,9 +74,9 @@ export class Exchange implements Requester {
   path = ''
   /**
    * Catches exceptions in the callbacks of a route, so that they end only this request. The methods
-   * of `cache` already wrap their callbacks in this barrier.
+   * of `cache` already wrap their callbacks in this boundary.
    */
-  readonly barrier = new FaultBarrier((error) => {
+  readonly boundary = new ErrorBoundary((error) => {
     // An unexpected exception closes the connection, because the route may still be using this
     // exchange and the body, which the next request would reuse.
     if (error instanceof CacheError) this.fail(error)
@@ -101,7 +101,7 @@ export class Exchange implements Requester {
     this.context = context
     this.request = connection.request
     this.#connection = connection
-    this.#login = new ClientLogin(context, 'http', connection.socket, this.barrier)
+    this.#login = new ClientLogin(context, 'http', connection.socket, this.boundary)
     this.#timing = new Timing(context.clock)
     connection.lossOfRights = () => (this.#route?.permission == null ? null : (this.#grant?.loss() ?? null))
   }
@@ -156,7 +156,7 @@ export class Exchange implements Requester {
   #useLogin(): void {
     const { grant } = this.#login
     if (grant === this.#grant && this.#cache?.database === 0) return
-    this.#cache = grant.cache.forRequest(this.#timing, this.barrier, this.#connection.room)
+    this.#cache = grant.cache.forRequest(this.#timing, this.boundary, this.#connection.room)
     this.#grant = grant
   }
 

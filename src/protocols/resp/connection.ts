@@ -261,7 +261,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
       this.#pushedBytes += bytes
       this.#schedule()
     } catch (error) {
-      this.session.barrier.fail(error)
+      this.session.boundary.fail(error)
     }
   }
 
@@ -581,7 +581,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     try {
       this.#execute()
     } catch (error) {
-      this.session.barrier.fail(error)
+      this.session.boundary.fail(error)
     }
     if (measured) commandStats.end()
     this.#closeIfDone()

@@ -26,7 +26,7 @@ import { type CacheError, type Done, type ErrorCode, publicCode } from '../../mo
 import { clientKey } from '../../model/stored-key.ts'
 import { Timing } from '../../model/timing.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
-import { FaultBarrier } from '../../requests/fault-barrier.ts'
+import { ErrorBoundary } from '../../requests/error-boundary.ts'
 import type { UserCache } from '../../requests/user-cache.ts'
 import { TextCommand } from './command-parser.ts'
 import { appendEscaped, appendJson } from './escape.ts'
@@ -92,7 +92,7 @@ export class TextSession implements FlowConnection, Requester {
   readonly #operation = new Operation()
   readonly #timing: Timing
   readonly #login: ClientLogin
-  readonly #barrier = new FaultBarrier((error) => {
+  readonly #boundary = new ErrorBoundary((error) => {
     this.#context.logger.error({ err: error }, 'request failed')
     this.#state = 'closed'
     this.destroy()
@@ -138,7 +138,7 @@ export class TextSession implements FlowConnection, Requester {
     this.#context = context
     this.#reader = new LineReader(context.maxLineBytes)
     this.#timing = new Timing(context.clock)
-    this.#login = new ClientLogin(context, 'text', socket, this.#barrier)
+    this.#login = new ClientLogin(context, 'text', socket, this.#boundary)
     this.#flow = new SocketFlow(socket, this, context)
     this.#account = this.#flow.account
     this.#room = this.#account.newRoom()
@@ -156,7 +156,7 @@ export class TextSession implements FlowConnection, Requester {
   get #cache(): UserCache {
     const { grant } = this.#login
     if (this.#userCache?.grant !== grant)
-      this.#userCache = { grant, cache: grant.cache.forRequest(null, this.#barrier, this.#room) }
+      this.#userCache = { grant, cache: grant.cache.forRequest(null, this.#boundary, this.#room) }
     return this.#userCache.cache
   }
 
@@ -327,7 +327,7 @@ export class TextSession implements FlowConnection, Requester {
         if (result === 'line') this.#execute()
         else this.#refuseLine()
       } catch (error) {
-        this.#barrier.fail(error)
+        this.#boundary.fail(error)
       }
       if (this.#out.length >= WRITE_BYTES) this.#flush()
       if (this.#flow.slice.overNow(this.#sinceMs)) this.#flow.yield()
@@ -507,7 +507,7 @@ export class TextSession implements FlowConnection, Requester {
     this.#flush()
     this.#isListingPaused = this.#hasBackpressure
     if (this.#isListingPaused) this.#flow.updateReading()
-    else this.#context.clock.soon(this.#barrier.around(() => this.#nextPage()))
+    else this.#context.clock.soon(this.#boundary.around(() => this.#nextPage()))
   }
 
   #failListing(error: CacheError): void {

@@ -164,7 +164,7 @@ test('a rename across slots that waits for the disk reports its own outcome', ()
   const recovered = { copies: [], isIntact: true, featureLevel: 0, lastNumber: 0, kept: new Set([]) }
   const owner = { clusterId: 'c', name: 'a' }
   store.log = new DiskLog({
-    isStore: false,
+    isDurable: false,
     background: new Background(clock),
     clock,
     disk: new FakeDisk(clock),

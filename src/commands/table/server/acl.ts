@@ -246,7 +246,7 @@ function load(call: Call): void {
         later.finish()
       },
     )
-    .catch((fault) => call.session.barrier.fail(fault))
+    .catch((fault) => call.session.boundary.fail(fault))
 }
 
 function log({ args, session, reply }: Call): void {

@@ -107,7 +107,7 @@ function turnOn(
     remoteReceivers.find(
       membersFor(call),
       options.redirect,
-      session.barrier.around((error, there) => {
+      session.boundary.around((error, there) => {
         if (there !== null) found(there.user, there.member)
         else done(error === null ? NO_RECEIVER : errorText(error, Op.Get))
       }),

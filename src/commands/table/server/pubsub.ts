@@ -380,7 +380,7 @@ function countPatterns(call: Call): void {
 }
 
 function forEachName(call: Call, query: NameQuery, each: (name: string) => void, done: Done<void>): void {
-  const { barrier, clock, server } = call.session
+  const { boundary, clock, server } = call.session
   const visit = (name: string | null): boolean => {
     if (name !== null) each(name)
     return true
@@ -389,7 +389,7 @@ function forEachName(call: Call, query: NameQuery, each: (name: string) => void,
     if (error !== null) done(error, null)
     else forEachInSlices(clock, names, visit, () => done(null, undefined))
   }
-  server.subscriptions.names(query, membersFor(call), barrier.around(reported))
+  server.subscriptions.names(query, membersFor(call), boundary.around(reported))
 }
 
 function countSubscribers(call: Call, kind: ChannelKind): void {
@@ -398,7 +398,7 @@ function countSubscribers(call: Call, kind: ChannelKind): void {
   replyWithResult<readonly number[]>(
     call,
     (done) =>
-      session.server.subscriptions.subscribers({ kind, channels }, membersFor(call), session.barrier.around(done)),
+      session.server.subscriptions.subscribers({ kind, channels }, membersFor(call), session.boundary.around(done)),
     (reply, counts) => {
       // The reply is a flat array in RESP3 too, not a map, as in Redis.
       reply.array(channels.length * 2)

@@ -168,7 +168,7 @@ export class CommandClient implements Output {
       }
       if (this.#isServing) this.#respond()
     } catch (error) {
-      this.#session.barrier.fail(error)
+      this.#session.boundary.fail(error)
     }
     this.#working = false
   }

@@ -264,7 +264,7 @@ export function clusterRoutes(parts: RouteParts): Route[] {
 function sendReport({ cache }: RouteParts, exchange: Exchange): void {
   cache.topology.report(
     exchange.parameter(RANGES) ?? false,
-    exchange.barrier.around((report) => exchange.send(200, JSON_TYPE, JSON.stringify(report))),
+    exchange.boundary.around((report) => exchange.send(200, JSON_TYPE, JSON.stringify(report))),
   )
 }
 

@@ -200,7 +200,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       handle: (exchange) =>
         parts.overview(
           exchange.parameter(AFTER) ?? 0,
-          exchange.barrier.around((overview) => exchange.send(200, JSON_TYPE, JSON.stringify(overview))),
+          exchange.boundary.around((overview) => exchange.send(200, JSON_TYPE, JSON.stringify(overview))),
         ),
     },
     {
@@ -273,7 +273,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       errors: [],
       handle: (exchange) => {
         exchange.cache.requireAllKeys()
-        parts.top(exchange.barrier.around((report) => exchange.send(200, JSON_TYPE, JSON.stringify(report))))
+        parts.top(exchange.boundary.around((report) => exchange.send(200, JSON_TYPE, JSON.stringify(report))))
       },
     },
     {

@@ -202,7 +202,7 @@ function get({ cache, leases }: RouteParts, exchange: Exchange): void {
   }
   leases.read(
     { ...lease, database: exchange.cache.database, key, requester: exchange, room: exchange.cache.room },
-    exchange.barrier.around(respond),
+    exchange.boundary.around(respond),
   )
 }
 

@@ -139,8 +139,8 @@ export class ScanResponse {
    * the socket has accepted it.
    */
   #flush(): void {
-    const { barrier, context, gone, isHead } = this.#exchange
-    const next = barrier.around(() => this.#next())
+    const { boundary, context, gone, isHead } = this.#exchange
+    const next = boundary.around(() => this.#next())
     // Only a write shows whether the client has left, or has just closed its side and still reads.
     const needsProbe = gone && context.clock.now() - this.#probedMs >= HALF_CLOSE_MS
     if (this.#query.limit !== undefined || (this.#out.length < this.#chunkBytes && !needsProbe)) {

@@ -39,7 +39,7 @@ export function watchRoutes(parts: RouteParts): Route[] {
 
 function watch({ watches }: RouteParts, exchange: Exchange): void {
   const stop = watches.start(Buffer.from(exchange.parameter(PREFIX) ?? NO_BYTES), exchange.cache.user, {
-    barrier: exchange.barrier,
+    boundary: exchange.boundary,
     write: (changes, sent) => stream.write(Buffer.from(changes.map(eventOf).join('') || HEARTBEAT), sent),
     end: () => stream.endStream(),
   })

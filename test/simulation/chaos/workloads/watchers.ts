@@ -6,7 +6,7 @@
 import type { User } from '../../../../src/access/index.ts'
 import { type Change, KeyWatches } from '../../../../src/requests/key-watches.ts'
 import { accessWith } from '../../../support/access.ts'
-import { THROWING } from '../../../support/barriers.ts'
+import { THROWING } from '../../../support/boundaries.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
 import type { Plan } from '../plan.ts'
 import type { Verdict } from '../verdict.ts'
@@ -68,7 +68,7 @@ export class Watchers {
     const watches = new KeyWatches({ access, cache: node.cache, clock })
     clock.run(() =>
       watches.start(Buffer.from(FILL_PREFIX), access.user('default') as User, {
-        barrier: THROWING,
+        boundary: THROWING,
         write,
         end: () => {},
       }),

@@ -1,11 +1,11 @@
 /**
- * Fault barrier: an exception in the code of a request ends that request, and not the process.
+ * Error boundary: an exception in the code of a request ends that request, and not the process.
  *
  * The cache and the clock call back into the code of requests. An exception must not pass through
- * them: the cache would lose the other results of a batch, or keep a slot locked. So the barrier
+ * them: the cache would lose the other results of a batch, or keep a slot locked. So the boundary
  * wraps each callback, and each handler of a socket event.
  *
- * A failed assertion is never caught by a barrier. The store and replication use assertions for
+ * A failed assertion is never caught by a boundary. The store and replication use assertions for
  * their invariants, and a member must not serve or replicate data that it cannot trust. So the code
  * of a request throws plain errors instead.
  */
@@ -19,7 +19,7 @@ export function rethrowIfFatal(error: unknown): void {
   if (error instanceof AssertionError) throw error
 }
 
-export class FaultBarrier {
+export class ErrorBoundary {
   readonly #end: (error: unknown) => void
 
   /**
@@ -88,14 +88,14 @@ export class FaultBarrier {
   }
 }
 
-/** The request queue, with each step behind a barrier. */
+/** The request queue, with each step behind a boundary. */
 class GuardedQueue implements RequestQueue {
   readonly #queue: RequestQueue
-  readonly #barrier: FaultBarrier
+  readonly #boundary: ErrorBoundary
 
-  constructor(queue: RequestQueue, barrier: FaultBarrier) {
+  constructor(queue: RequestQueue, boundary: ErrorBoundary) {
     this.#queue = queue
-    this.#barrier = barrier
+    this.#boundary = boundary
   }
 
   get stepEndMs(): number {
@@ -103,7 +103,7 @@ class GuardedQueue implements RequestQueue {
   }
 
   add(step: () => void): void {
-    this.#queue.add(this.#barrier.around(step))
+    this.#queue.add(this.#boundary.around(step))
   }
 
   wait(): Promise<void> {

@@ -1,10 +1,10 @@
 /**
- * Lane: a queue of requests with one connection, which is replaced when it is lost. The server
- * executes the requests in the order of the calls. The client has several lanes, so that a slow
- * reply in one lane does not delay the others.
+ * Outbox: a queue of requests with one connection, which is replaced when it is lost. The server
+ * executes the requests in the order of the calls. The client has several outboxes, so that a slow
+ * reply in one outbox does not delay the others.
  *
- * Requests wait while the lane connects. If no address is reachable for `PATIENCE_MS`, the lane
- * counts as down, and its requests fail immediately. While the lane is down, one request every
+ * Requests wait while the outbox connects. If no address is reachable for `PATIENCE_MS`, the outbox
+ * counts as down, and its requests fail immediately. While the outbox is down, one request every
  * `PAUSE_MS` triggers a new attempt to connect. That attempt can take seconds if addresses do not
  * respond, and only the request that triggered it waits for longer than `PATIENCE_MS`.
  */
@@ -16,24 +16,24 @@ import type { Request } from './request.ts'
 import type { Member } from './slot-map.ts'
 
 /**
- * How long a lane (a request queue with its own connection) keeps trying to connect before it fails
- * its requests. The time is long enough for a Kubernetes Service to stop routing connections to a
- * crashed member.
+ * How long an outbox (a request queue with its own connection) keeps trying to connect before it
+ * fails its requests. The time is long enough for a Kubernetes Service to stop routing connections
+ * to a crashed member.
  */
 const PATIENCE_MS = 250
 const PAUSE_MS = 1000
 
-export class Lane {
+export class Outbox {
   /**
-   * The member that serves the keys of this lane's requests, or `null` if the lane takes requests
-   * for any key.
+   * The member that serves the keys of this outbox's requests, or `null` if the outbox takes
+   * requests for any key.
    */
   readonly member: Member | null
-  /** The current connection, or `null` while the lane has none. */
+  /** The current connection, or `null` while the outbox has none. */
   connection: Connection | null = null
   /**
-   * True if the router may send requests through this lane: the lane has connected, and the client
-   * has seen no sign that the keys of the lane's member have moved elsewhere.
+   * True if the router may send requests through this outbox: the outbox has connected, and the
+   * client has seen no sign that the keys of the outbox's member have moved elsewhere.
    */
   usable = false
   readonly #settings: Settings
@@ -57,14 +57,14 @@ export class Lane {
   }
 
   /**
-   * Closes the lane's connection once all its replies have arrived. Returns false if the lane is
-   * still connecting. The caller must not discard the lane in that case, because requests are
+   * Closes the outbox's connection once all its replies have arrived. Returns false if the outbox
+   * is still connecting. The caller must not discard the outbox in that case, because requests are
    * queued in it.
    */
   retire(): boolean {
     const { connection } = this
     // Clear `this.connection` before retiring the connection. An idle connection closes
-    // synchronously, and the router would count it as lost if the lane still referred to it.
+    // synchronously, and the router would count it as lost if the outbox still referred to it.
     this.connection = null
     connection?.retire()
     return !this.#connecting
@@ -112,7 +112,7 @@ export class Lane {
   }
 
   /**
-   * Marks the lane as down until the current attempt to connect ends. Fails all waiting requests
+   * Marks the outbox as down until the current attempt to connect ends. Fails all waiting requests
    * except the one that started the attempt.
    */
   #stayDown(error: Error): void {

@@ -12,7 +12,7 @@ import { COMMANDS_REQUEST } from '../../src/commands/execute/atomic-commands.ts'
 import { ReplyWriter } from '../../src/commands/reply-writer.ts'
 import { ClientLogin } from '../../src/connections/client-login.ts'
 import { SILENT } from '../../src/lib/logger.ts'
-import { FaultBarrier } from '../../src/requests/fault-barrier.ts'
+import { ErrorBoundary } from '../../src/requests/error-boundary.ts'
 import { KeyWatches } from '../../src/requests/key-watches.ts'
 import { type Request, startAllServers } from '../protocols/all-servers.ts'
 import { startServer } from '../protocols/resp/harness.ts'
@@ -21,7 +21,7 @@ import { FakeClock } from '../support/fake-clock.ts'
 import { localCache } from '../support/local-cache.ts'
 import { until } from '../support/until.ts'
 
-const test = suite('fault barrier')
+const test = suite('error boundary')
 
 const key = Buffer.from('k')
 /** Those whose results are read in a callback. */
@@ -146,16 +146,16 @@ function fail(): never {
   throw FAULT
 }
 
-/** A barrier, and the exceptions that it has caught. */
-function recording(): [FaultBarrier, unknown[]] {
+/** A boundary, and the exceptions that it has caught. */
+function recording(): [ErrorBoundary, unknown[]] {
   const caught: unknown[] = []
-  return [new FaultBarrier((error) => caught.push(error)), caught]
+  return [new ErrorBoundary((error) => caught.push(error)), caught]
 }
 
 test('an exception in the late response to a failed login does not reach the clock', () => {
-  const [[barrier, caught], clock] = [recording(), new FakeClock()]
+  const [[boundary, caught], clock] = [recording(), new FakeClock()]
   const parts = { access: accessWith('user a on >pw', clock), cache: localCache().cache, clock }
-  const login = new ClientLogin(parts, 'text', { remoteAddress: '10.0.0.9' } as Socket, barrier)
+  const login = new ClientLogin(parts, 'text', { remoteAddress: '10.0.0.9' } as Socket, boundary)
   for (let i = 0; i < 100; i++) login.login('a', key, () => {})
   login.login('a', key, fail)
   clock.advance(60_000)
@@ -163,14 +163,14 @@ test('an exception in the late response to a failed login does not reach the clo
 })
 
 test('an exception in the output of a watch stops it, and reaches neither the clock nor other watches', () => {
-  const [[barrier, caught], clock] = [recording(), new FakeClock()]
+  const [[boundary, caught], clock] = [recording(), new FakeClock()]
   const access = accessWith()
   const watches = new KeyWatches({ access, cache: localCache({ clock }).cache, clock })
   const user = access.user('default') as User
   const ended: string[] = []
-  watches.start(key, user, { barrier, write: fail, end: () => ended.push('stopped before') })
-  watches.start(key, user, { barrier, write: () => {}, end: fail })
-  watches.start(key, user, { barrier, write: () => {}, end: () => ended.push('healthy') })
+  watches.start(key, user, { boundary, write: fail, end: () => ended.push('stopped before') })
+  watches.start(key, user, { boundary, write: () => {}, end: fail })
+  watches.start(key, user, { boundary, write: () => {}, end: () => ended.push('healthy') })
   clock.advance(10)
   watches.close()
   assert.equal([caught, ended], [[FAULT, FAULT], ['healthy']])
@@ -220,7 +220,7 @@ test('an exception in the check of a watched key, or in a request of another mem
   }
 })
 
-test('a failed assertion passes the barrier', async () => {
+test('a failed assertion passes the boundary', async () => {
   const fault = new AssertionError({ message: 'a broken invariant' })
   const escaped: unknown[] = []
   const servers = await startAllServers(faultyCache(fault, true, escaped), accessWith('user a on >pw ~* +@all'))

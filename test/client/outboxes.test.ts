@@ -10,7 +10,7 @@ import { until } from '../support/until.ts'
 import { passing } from './patience.ts'
 import { ScriptedCluster, type ScriptedMember } from './scripted-cluster.ts'
 
-const test = suite('client: lanes')
+const test = suite('client: outboxes')
 
 const KEYS = ['a:1', 'a:2', 'b:1', 'b:2', 'c:1', 'c:2']
 
@@ -36,7 +36,7 @@ async function scene(
     await until(async () => {
       await client.getMany(KEYS)
       return client.counters().connections === 4
-    }, 'a lane for each member')
+    }, 'an outbox for each member')
     await body({ client, cluster, clock, member: (name) => cluster.members.get(name) as ScriptedMember })
   } finally {
     client.destroy()
@@ -163,7 +163,10 @@ test('a client whose connections all lead to a dead member learns of its death t
   try {
     await client.ping()
     clock.advance(1000)
-    await until(async () => (await client.get('c:1')) === null && client.counters().connections === 2, 'the lane of c')
+    await until(
+      async () => (await client.get('c:1')) === null && client.counters().connections === 2,
+      'the outbox of c',
+    )
     const { plain, cluster: port } = cluster.members.get('c') as ScriptedMember
     for (const { socket } of [...plain.peers, ...port.peers]) socket.pause()
     plain.info = null
