@@ -84,8 +84,9 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
   // Rule out that a majority has recorded a later set. Without volumes, a restart forgets the sets,
   // so the caller's quorum must suffice. A store also counts its current members, because it may
   // have grown since this set, and a failing volume would not have recorded that.
-  const voters = isStore ? Math.max(set.voters, witnesses.length + absent.length) : set.voters
-  const excludesMajority = !hasVolumes || 2 * witnesses.length >= voters
+  const hasGrown = isStore && witnesses.length + absent.length > set.voters
+  const excludesMajority =
+    !hasVolumes || (hasGrown ? witnesses.length > absent.length : 2 * witnesses.length >= set.voters)
   // A missing holder can have gone on without a majority if all these members were known to have
   // stopped. It has certainly gone on for a moment after the other holders had left.
   const isAnyRunning = witnesses.some(({ since }) => since === 'running')
