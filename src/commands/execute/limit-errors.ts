@@ -8,11 +8,11 @@
  */
 import { Op } from '../../cache/operation.ts'
 import { LIMIT_ERRORS } from '../../model/errors.ts'
-import { failureText } from '../table/failure-reply.ts'
+import { failureText, STRING_TOO_LONG } from '../table/failure-reply.ts'
 
 export const AFTER_REFUSAL: string = failureText('EARLIER_COMMAND_REFUSED', Op.Get)
 
-const TEXTS = Array.from(LIMIT_ERRORS, (code) => failureText(code, Op.Get))
+const TEXTS = Array.from(LIMIT_ERRORS, (code) => failureText(code, Op.Get)).concat(STRING_TOO_LONG)
 const PATTERNS: readonly RegExp[] = [
   /^ERR (a|an|the) (key|value|item) has \d+ bytes, over the limit/,
   /^ERR The key has [\d.]+ MiB/,
@@ -25,6 +25,10 @@ const PATTERNS: readonly RegExp[] = [
   /^ERR (Error running script[^,]*, )?not enough memory/,
   /^ERR (it is too large for one message|a transaction over several slots may have)/,
   /^ERR the \w+ of the transaction are over the limit/,
+  /^ERR value is out of range, value must between -1000000 /,
+  // To its clients, a sharded database is a single Redis, which has no such rules.
+  /^ERR (BY and GET options of SORT denied|Script attempted to access a non local key)/,
+  /^ERR This Redis command waits for other members/,
 ]
 
 /** `error` is the text of an error reply, or `null` for any other reply. */

@@ -55,6 +55,11 @@ test('a command over a size limit stops the later writes, but not the reads', as
     `EVAL return(${CAUGHT}) 1 {a}text`,
     "EVAL string.rep('x',2^30) 1 {a}text",
     "EVAL redis.call('LCS','{a}text','{a}text') 0",
+    "EVAL redis.call('SETRANGE','{a}text',2000000,'x') 0",
+    'SRANDMEMBER {a}set -90000000',
+    'SORT {a}set BY weight* STORE {a}to',
+    "EVAL redis.call('SET','undeclared',1) 1 {a}text",
+    "EVAL redis.call('DBSIZE') 1 {a}text",
   ])
     await check(first, 'DEL {a}source')
 })
@@ -79,7 +84,7 @@ test('scripts, flushes, writes to locked slots and writes in later units are ref
 })
 
 test('errors that Redis has too, and limits that a script handles, stop nothing', async () => {
-  for (const first of ['LPOP {a}text', 'SETRANGE {a}text 600000000 x', `EVAL ${CAUGHT} 1 {a}text`])
+  for (const first of ['LPOP {a}text', 'SETRANGE {a}text -1 x', `EVAL ${CAUGHT} 1 {a}text`])
     await check(first, 'DEL {a}source', false)
 })
 
