@@ -38,11 +38,14 @@ class SearchScene extends Scene {
   readonly first = this.instance('jackdaw-0')
   #calls = 0
 
-  constructor(replicas: number, seed: number = 1) {
+  constructor(replicas: number, seed: number = 1, hasIndex: boolean = true) {
     super({ nodes: 3, seed, replicas })
     this.setAll(this.first, KEYS, 'v'.repeat(100))
     this.clock.advance(500)
-    const { calls } = this.first.node
+    const { calls, store } = this.first.node
+    // The store itself has an index, but tells the scans, which have a `limit`, that it has none.
+    const prepare = store.prepareSearch.bind(store)
+    store.prepareSearch = (query, ...rest) => (hasIndex || !('limit' in query)) && prepare(query, ...rest)
     const call = calls.call.bind(calls)
     calls.call = (...args) => {
       if (args[1] === CallKind.SCAN) this.#calls++
@@ -67,11 +70,11 @@ class SearchScene extends Scene {
 }
 
 test('a member with fresh copies of all slots answers alone, with or without an index', () => {
-  const scene = new SearchScene(2)
-  assert.equal([scene.source(), scene.source({ maxStaleMs: 0 })], ['copies', 'primaries'])
-  scene.first.node.store.prepareSearch = () => false
-  assert.is(scene.source(), 'copies')
-  scene.close()
+  for (const hasIndex of [true, false]) {
+    const scene = new SearchScene(2, 1, hasIndex)
+    assert.equal([scene.source(), scene.source({ maxStaleMs: 0 })], ['copies', 'primaries'])
+    scene.close()
+  }
 })
 
 test('a member that lacks some copies asks the primaries', () => {
