@@ -4,7 +4,7 @@
  */
 import * as assert from 'uvu/assert'
 import type { Database } from '../../../src/cache/databases.ts'
-import { Flag, Op, type Operation } from '../../../src/cache/operation.ts'
+import { Flag, Op, type Operation, operationRow } from '../../../src/cache/operation.ts'
 import { compareVersions, type Version } from '../../../src/model/version.ts'
 import { EPOCH_MS, FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
@@ -14,6 +14,16 @@ import { type Expected, OperationModel } from './operation-model.ts'
 export const MAX_VALUE_BYTES = 64
 export const KEYS = ['a', 'b', 'c'] as const
 const ZERO: Version = { ms: 0, counter: 0, writer: '' }
+const REFUSED: Expected = {
+  error: 'EARLIER_COMMAND_REFUSED',
+  existed: false,
+  written: false,
+  entry: null,
+  entryVersion: null,
+  length: 0,
+  version: 'unsaid',
+  changed: [],
+}
 
 export class Pair {
   readonly clock = new FakeClock()
@@ -74,7 +84,9 @@ export class Pair {
     const expected: [number, Expected][] = []
     for (let i = 0; i < operations.length; i++) {
       const operation = operations[i] as Operation
-      const one = this.model.run(operation, this.nowMs)
+      const isRefused =
+        operationRow(operation.code)?.writes && expected.some(([, { error }]) => error === 'VALUE_TOO_LARGE')
+      const one = isRefused ? REFUSED : this.model.run(operation, this.nowMs)
       expected.push([i, one])
       if (operation.code === Op.Require && !one.requirementMet) i += operation.skipCount
     }
