@@ -2,7 +2,7 @@
  * Request queue: the one time budget for long requests, such as searches, imports and pipelines.
  *
  * A long request does its work in short steps, which wait here in the order of their arrival (round
- * robin). Each turn of the event loop runs steps until its budget is used up, and at least one. So
+ * robin). A turn of the event loop runs steps until its budget is used up, and at least one. So
  * the length of a turn, and with it the latency of short requests, does not depend on the number of
  * long ones.
  *
@@ -18,6 +18,12 @@ export const STEP_MS = 0.5
  */
 const BUDGET_SHARE = 1 / 4
 const MAX_BUDGET_MS = 10
+/**
+ * After a full budget, this many turns run no steps, unless they take long. A forwarded request
+ * needs several turns to be read, batched and written, and would otherwise wait for a budget in
+ * each. An idle turn takes microseconds.
+ */
+const FREE_TURNS = 3
 
 export interface RequestQueue {
   /** When the running step should end, in monotonic ms. `Infinity` outside of a step. */
@@ -44,6 +50,7 @@ export class RoundRobinQueue implements RequestQueue {
   #isScheduled = false
   #scheduledMs = 0
   #turnEndMs = 0
+  #freeTurns = 0
 
   constructor(clock: EventLoop) {
     this.#clock = clock
@@ -71,6 +78,10 @@ export class RoundRobinQueue implements RequestQueue {
 
   readonly #runTurn = (): void => {
     let nowMs = this.#clock.now()
+    if (this.#freeTurns-- > 0 && (nowMs - this.#scheduledMs) * BUDGET_SHARE < MAX_BUDGET_MS) {
+      this.#clock.soon(this.#runTurn)
+      return
+    }
     this.#turnEndMs = nowMs + Math.min(MAX_BUDGET_MS, Math.max(STEP_MS, (nowMs - this.#scheduledMs) * BUDGET_SHARE))
     // The steps that are added meanwhile wait for the next turn.
     for (let left = this.#steps.length; left > 0 && nowMs < this.#turnEndMs; left--) {
@@ -79,6 +90,7 @@ export class RoundRobinQueue implements RequestQueue {
       nowMs = this.#clock.now()
     }
     this.stepEndMs = Number.POSITIVE_INFINITY
+    this.#freeTurns = this.#steps.length > 0 && nowMs >= this.#turnEndMs ? FREE_TURNS : 0
     this.#isScheduled = false
     if (this.#steps.length > 0) this.#schedule()
   }

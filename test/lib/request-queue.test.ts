@@ -33,20 +33,24 @@ class Loop {
     assert.is(this.queue.stepEndMs, Number.POSITIVE_INFINITY)
     return this.#steps
   }
+
+  turns(count: number): string {
+    return Array.from({ length: count }, () => this.turn() || '-').join(' ')
+  }
 }
 
-test('requests take turns, and share the budget of a turn', () => {
+test('requests share the budget of a turn, and leave the next turns to short requests', () => {
   const loop = new Loop().start('abcde', STEP_MS / 2)
-  assert.equal([loop.turn(), loop.turn(), loop.turn()], ['ab', 'cd', 'ea'])
+  assert.is(loop.turns(9), 'ab - - - cd - - - ea')
 })
 
 test('a step above the budget runs alone, and leaves no debt', () => {
   const loop = new Loop().start('ab', 100)
-  assert.equal([loop.turn(), loop.turn(), loop.turn()], ['a', 'b', 'a'])
+  assert.is(loop.turns(9), 'a - - - b - - - a')
 })
 
 test('a request has at most one step in a turn', () => {
-  assert.is(new Loop().start('ab', STEP_MS / 8).turn(), 'ab')
+  assert.is(new Loop().start('ab', STEP_MS / 8).turns(2), 'ab ab')
 })
 
 test('the budget grows with the other work of a turn, up to a limit', () => {
@@ -59,7 +63,7 @@ test('the step of async code ends its turn', async () => {
   const waited = loop.queue.wait()
   assert.is(loop.start('b', 0).turn(), 'a')
   await waited
-  assert.is(loop.turn(), 'ba')
+  assert.is(loop.turns(4), '- - - ba')
 })
 
 test.run()
