@@ -298,7 +298,10 @@ function resultOf(requests: readonly SetRequest[], failures: readonly Failure[])
   const [first] = failures
   if (first === undefined) return { set: requests.length, failed: [], unconfirmed: [], error: null }
   const inOrder = failures.toSorted((a, b) => a.index - b.index)
-  const keyOf = ({ index }: Failure): Buffer => (requests[index] as SetRequest).key
+  const keyOf = ({ index }: Failure): Buffer => {
+    const { key, keyStart, keyEnd } = requests[index] as SetRequest
+    return key.subarray(keyStart, keyEnd)
+  }
   return {
     set: requests.length - failures.length,
     failed: inOrder.map(keyOf),
@@ -307,11 +310,10 @@ function resultOf(requests: readonly SetRequest[], failures: readonly Failure[])
   }
 }
 
-function setOf(
-  operation: Operation,
-  { key, value, kind, ttlMs, tags = NO_BYTES, ack = AckMode.Local, requester = null }: SetRequest,
-): Operation {
-  operation.reset(Op.Set).setKey(key).setValue(value).setTags(tags)
+function setOf(operation: Operation, request: SetRequest): Operation {
+  const { kind, ttlMs, tags = NO_BYTES, ack = AckMode.Local, requester = null } = request
+  operation.reset(Op.Set).setKey(request.key, request.keyStart, request.keyEnd)
+  operation.setValue(request.value, request.valueStart, request.valueEnd).setTags(tags)
   operation.kind = kind
   operation.ack = ack
   operation.requester = requester

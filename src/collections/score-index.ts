@@ -8,8 +8,9 @@
  * score from the index therefore counts only if `Collection.items` has the element with this score.
  */
 import { ByteWriter, compareBytes, copyBytes } from '../lib/bytes.ts'
+import { hashOf } from '../lib/hash.ts'
 import { contentStart, doubleAt, putUint32, stringEnd, writeDouble, writeString } from './item-encoding.ts'
-import { FEW_SHARE, hashOf, isBefore, type Sequence } from './sequence.ts'
+import { FEW_SHARE, isBefore, type Sequence } from './sequence.ts'
 
 /**
  * In the score index, an element of this length or more is replaced by an abbreviation of this

@@ -1,10 +1,10 @@
 /** Where the time of a request goes, on a network on which each message takes 10 ms. */
+import { setRequestOf } from '../support/operations.ts'
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cache } from '../../src/cache/cache.ts'
 import { AckMode } from '../../src/cache/operation.ts'
-import { ValueKind } from '../../src/model/entry.ts'
 import { Timing } from '../../src/model/timing.ts'
 import { cluster } from '../support/cluster.ts'
 import { getOf, setOf } from '../support/operations.ts'
@@ -96,7 +96,7 @@ test('the primary reports the phases of a function', () => {
 
 test('the reports of parallel writes overlap, and count once', () => {
   const keys = Array.from({ length: 5 }, (_, i) => Buffer.from(`{${far}}${i}`))
-  const writes = keys.map((key) => ({ key, value: Buffer.of(1), kind: ValueKind.String, ttlMs: null, ack }))
+  const writes = keys.map((key) => ({ ...setRequestOf(key), ack }))
   assert.equal(
     phases((cache, timing, done) => cache.setMany(writes, done, timing)),
     [0, 20, 0, 20],

@@ -165,8 +165,8 @@ export class FakeCache implements Cache {
   setMany(requests: readonly SetRequest[], done: Done<SetManyResult>): void {
     const copies = requests.map((request) => ({
       ...request,
-      key: Buffer.from(request.key),
-      value: Buffer.from(request.value),
+      key: Buffer.from(request.key.subarray(request.keyStart, request.keyEnd)),
+      value: Buffer.from(request.value.subarray(request.valueStart, request.valueEnd)),
     }))
     this.#answer(() => {
       if (this.failure !== null) {

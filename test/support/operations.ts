@@ -2,7 +2,7 @@
  * Operations for tests, each created by one call, and their results as plain objects. Keys and
  * values are UTF-8 text in operations, and strings with one character for each byte in results.
  */
-import type { Cache } from '../../src/cache/cache.ts'
+import type { Cache, SetRequest } from '../../src/cache/cache.ts'
 import {
   IS_OPERATION,
   type OnOutcome,
@@ -185,4 +185,8 @@ export function askTransaction(cache: Pick<Cache, 'transact'>, operations: reado
 
 function textOf({ ms, counter, writer }: Version): string {
   return `${ms}-${counter}/${writer}`
+}
+
+export function setRequestOf(key: string | Buffer, value: string = 'v', ttlMs: number | null = null): SetRequest {
+  return { ...new Operation().setKey(Buffer.from(key)).setValue(Buffer.from(value)), ttlMs }
 }

@@ -4,6 +4,7 @@
  */
 import { copyBytes, MalformedError } from '../../lib/bytes.ts'
 import { garbage } from '../../lib/garbage.ts'
+import { hashOf } from '../../lib/hash.ts'
 import { CacheError, ERRORS } from '../../model/errors.ts'
 import { type CollectionKind, ValueKind } from '../../model/item.ts'
 import { giveAway } from '../../model/own-buffer.ts'
@@ -12,7 +13,7 @@ import { Collection, MAX_COLLECTION_BYTES } from '../collection.ts'
 import { contentStart, doubleAt, StringReader, stringEnd } from '../item-encoding.ts'
 import { LEAF_BYTES } from '../leaves.ts'
 import { hasLongElement, indexBytesFor, indexItemOf } from '../score-index.ts'
-import { hashOf, type Sequence } from '../sequence.ts'
+import type { Sequence } from '../sequence.ts'
 import { ItemBuffer, KeyTable } from './item-buffer.ts'
 import { sortedPositions } from './sorting.ts'
 

@@ -4,9 +4,10 @@
  */
 import { crc32 } from 'node:zlib'
 import { copyBytes, NO_BYTES } from '../../lib/bytes.ts'
+import { hashOf } from '../../lib/hash.ts'
 import { Cost, work } from '../../model/work.ts'
 import { NULL_MARK, putString, StringReader, stringBytes, stringEnd } from '../item-encoding.ts'
-import { endsWithKey, hashOf } from '../sequence.ts'
+import { endsWithKey } from '../sequence.ts'
 
 const INITIAL_BYTES = 256
 /** The slots of a `KeyTable` for each key, at least. Lower: longer searches. */

@@ -13,8 +13,9 @@
  *
  *     record   u16 slot and `UNACKNOWLEDGED` | stamp | u16 key length | key
  */
-import { hashOf } from '../../collections/index.ts'
+
 import { ByteReader, ByteWriter, compareBytes } from '../../lib/bytes.ts'
+import { hashOf } from '../../lib/hash.ts'
 import { MAX_KEY_BYTES } from '../../model/entry-codec.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'

@@ -1,13 +1,13 @@
 /** Large writes to a full store evict in steps and in order, and other requests run in between. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { SetRequest } from '../../../src/cache/cache.ts'
 import { Op } from '../../../src/cache/operation.ts'
-import { Entry, ValueKind } from '../../../src/model/entry.ts'
+import { Entry } from '../../../src/model/entry.ts'
 import { BusyClock } from '../../support/busy-clock.ts'
 import { EPOCH_MS, FakeClock } from '../../support/fake-clock.ts'
 import { type LocalCache, localCache } from '../../support/local-cache.ts'
-import { ask, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
+import { ask, askTransaction, getOf, operationOf, setOf, setRequestOf } from '../../support/operations.ts'
 
 const test = suite('large writes')
 
@@ -68,12 +68,7 @@ test('a transaction over several slots of this member waits too, whatever the si
 test('many values of one request are written in time slices, despite evictions', () => {
   const { cache, store, clock } = fullCache()
   let result = 0
-  const requests: SetRequest[] = Array.from({ length: 200 }, (_, i) => ({
-    key: Buffer.from(`page:${i}`),
-    value: Buffer.alloc(20_000),
-    kind: ValueKind.String,
-    ttlMs: null,
-  }))
+  const requests = Array.from({ length: 200 }, (_, i) => setRequestOf(`page:${i}`, 'x'.repeat(20_000)))
   const evictedBefore = store.stats().evictedTotal
   cache.setMany(requests, (_error, answer) => {
     result = answer?.set ?? -1

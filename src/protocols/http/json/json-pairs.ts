@@ -9,7 +9,9 @@
 import { isUtf8 } from 'node:buffer'
 import type { Limits, SetRequest } from '../../../cache/cache.ts'
 import { AckMode, type Requester } from '../../../cache/operation.ts'
-import { ValueKind } from '../../../model/entry.ts'
+import { NO_BYTES } from '../../../lib/bytes.ts'
+import { hashOf } from '../../../lib/hash.ts'
+import { type Entry, ValueKind } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
 import {
   CLOSE_BRACE,
@@ -27,7 +29,8 @@ export const MAX_PAIRS = 100_000
 
 /**
  * The memory, in bytes, that one parsed key-value pair uses while its request runs. That is many
- * times the size of a short pair in the JSON body.
+ * times the size of a short pair in the JSON body. It applies if both key and value had to be
+ * decoded.
  */
 const PAIR_BYTES = 450
 
@@ -39,8 +42,8 @@ const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
 
 /**
  * One call of `PairReader.read` parses at most this many key-value pairs, or at most `SLICE_BYTES`
- * bytes. That is about 2 ms of work, after which other requests are served. A single value is never
- * split between calls.
+ * bytes. That is about 0.5 ms of work, after which other requests are served. A single value is
+ * never split between calls.
  */
 const SLICE_PAIRS = 500
 const SLICE_BYTES = 64 * 1024
@@ -57,13 +60,13 @@ export class PairReader {
   readonly #requester: Requester | null
   readonly #scanner: JsonScanner
   /**
-   * The index of each key in `requests`, to find duplicate keys. The map is only created when a
-   * second pair is found, so that a body with one pair needs none.
+   * The index of each key in `requests`, to find duplicate keys. A key is listed by its hash, or by
+   * its text if another key has that hash. A body with one pair needs no map.
    */
-  #indexes: Map<string, number> | null = null
+  #indexes: Map<number | string, number> | null = null
   #begun = false
   /**
-   * The parsed writes, complete once `read` has returned true. Their keys and values may be views
+   * The parsed writes, complete once `read` has returned true. Their keys and values may be ranges
    * of the body.
    */
   readonly requests: SetRequest[] = []
@@ -124,26 +127,45 @@ export class PairReader {
 
   #pair(): void {
     const scanner = this.#scanner
-    const key = readKey(scanner, this.#limits.maxKeyBytes)
+    const { maxKeyBytes, maxValueBytes } = this.#limits
+    scanner.string('a key')
+    const { stringEscaped } = scanner
+    const key = stringEscaped ? scanner.text() : this.#body
+    const request = {
+      key,
+      keyStart: stringEscaped ? 0 : scanner.stringStart,
+      keyEnd: stringEscaped ? key.length : scanner.stringEnd,
+      value: NO_BYTES,
+      valueStart: 0,
+      valueEnd: 0,
+      kind: ValueKind.String,
+      ttlMs: this.#ttlMs,
+      ack: this.#ack,
+      requester: this.#requester,
+    }
+    checkKeyLength(request.keyEnd - request.keyStart, maxKeyBytes)
     scanner.expect(COLON, 'a colon')
-    const { value, kind } = readValue(scanner, this.#body, this.#limits.maxValueBytes, key)
-    const index = this.#indexOf(key)
+    readValueInto(request, scanner, this.#body)
+    const valueBytes = request.valueEnd - request.valueStart
+    if (valueBytes > maxValueBytes)
+      throw tooLarge(valueBytes, maxValueBytes, key.subarray(request.keyStart, request.keyEnd))
+    const index = this.#indexOf(request)
     if (index === MAX_PAIRS) throw new CacheError('BODY_TOO_LARGE', `the body has more than ${MAX_PAIRS} pairs`)
-    this.requests[index] = { key, value, kind, ttlMs: this.#ttlMs, ack: this.#ack, requester: this.#requester }
+    this.requests[index] = request
   }
 
   /**
    * Returns the index in `requests` of an earlier pair with the same key, or else the next free
    * index.
    */
-  #indexOf(key: Buffer): number {
-    const first = this.requests[0]
-    if (first === undefined) return 0
-    this.#indexes ??= new Map([[first.key.toString('latin1'), 0]])
-    const name = key.toString('latin1')
-    const index = this.#indexes.get(name) ?? this.requests.length
-    this.#indexes.set(name, index)
-    return index
+  #indexOf(request: SetRequest): number {
+    const { requests } = this
+    if (requests.length === 0) return 0
+    this.#indexes ??= new Map([[keyHashOf(requests[0] as SetRequest), 0]])
+    const index = this.#indexes.getOrInsert(keyHashOf(request), requests.length)
+    if (index === requests.length) return index
+    const text = keyTextOf(request)
+    return text === keyTextOf(requests[index] as SetRequest) ? index : this.#indexes.getOrInsert(text, requests.length)
   }
 
   #ended(): true {
@@ -156,11 +178,24 @@ export class PairReader {
 export function readKey(scanner: JsonScanner, maxKeyBytes: number): Buffer {
   scanner.string('a key')
   const key = scanner.text()
-  if (key.length === 0) throw new CacheError('KEY_INVALID', 'a key of the body is empty')
-  if (key.length > maxKeyBytes) {
-    throw new CacheError('KEY_INVALID', `a key of the body has ${key.length} bytes, over maxKeyBytes (${maxKeyBytes})`)
-  }
+  checkKeyLength(key.length, maxKeyBytes)
   return key
+}
+
+function checkKeyLength(bytes: number, maxKeyBytes: number): void {
+  if (bytes === 0) throw new CacheError('KEY_INVALID', 'a key of the body is empty')
+  if (bytes > maxKeyBytes) {
+    throw new CacheError('KEY_INVALID', `a key of the body has ${bytes} bytes, over maxKeyBytes (${maxKeyBytes})`)
+  }
+}
+
+/** Has few bits, so that no choice of keys can crowd one bucket of a `Map` with many hashes. */
+function keyHashOf({ key, keyStart, keyEnd }: SetRequest): number {
+  return hashOf(key, keyStart, keyEnd) & 0x3ffff
+}
+
+function keyTextOf({ key, keyStart, keyEnd }: SetRequest): string {
+  return key.toString('latin1', keyStart, keyEnd)
 }
 
 /**
@@ -173,21 +208,34 @@ export function readValue(
   maxValueBytes: number,
   key: Buffer,
 ): { value: Buffer; kind: ValueKind } {
+  const read = { value: NO_BYTES, valueStart: 0, valueEnd: 0, kind: ValueKind.String }
+  readValueInto(read, scanner, body)
+  const value = read.value.subarray(read.valueStart, read.valueEnd)
+  checkLength(value, maxValueBytes, key)
+  return { value, kind: read.kind }
+}
+
+/** Like `readValue`, but the value is a range, which is in `body` unless it had to be decoded. */
+function readValueInto(
+  into: Pick<Entry, 'value' | 'valueStart' | 'valueEnd' | 'kind'>,
+  scanner: JsonScanner,
+  body: Buffer,
+): void {
   const first = scanner.peek()
   const start = scanner.at
-  let value: Buffer
-  let kind: ValueKind = ValueKind.String
+  let decoded: Buffer | null = null
   if (first === QUOTE) {
     scanner.string('a value')
-    value = scanner.text()
+    if (scanner.stringEscaped) decoded = scanner.text()
   } else {
     scanner.value(2)
-    const decoded = first === OPEN_BRACE ? decodeObject(body, start, scanner.at) : null
-    if (decoded === null) kind = ValueKind.Json
-    value = decoded ?? body.subarray(start, scanner.at)
+    if (first === OPEN_BRACE) decoded = decodeObject(body, start, scanner.at)
   }
-  checkLength(value, maxValueBytes, key)
-  return { value, kind }
+  const quoteBytes = first === QUOTE ? 1 : 0
+  into.kind = first === QUOTE || decoded !== null ? ValueKind.String : ValueKind.Json
+  into.value = decoded ?? body
+  into.valueStart = decoded === null ? start + quoteBytes : 0
+  into.valueEnd = decoded?.length ?? scanner.at - quoteBytes
 }
 
 /** Returns the bytes to store for a request body that consists of one JSON value. */
@@ -218,11 +266,14 @@ export function readKeys(body: Buffer, maxKeyBytes: number): Buffer[] {
 }
 
 export function checkLength(value: Buffer, maxValueBytes: number, key: Buffer): void {
-  if (value.length <= maxValueBytes) return
-  throw CacheError.quoting(
+  if (value.length > maxValueBytes) throw tooLarge(value.length, maxValueBytes, key)
+}
+
+function tooLarge(bytes: number, maxValueBytes: number, key: Buffer): CacheError {
+  return CacheError.quoting(
     'VALUE_TOO_LARGE',
     key.toString(),
-    (quoted) => `the value of ${quoted} has ${value.length} bytes, over maxValueBytes (${maxValueBytes})`,
+    (quoted) => `the value of ${quoted} has ${bytes} bytes, over maxValueBytes (${maxValueBytes})`,
   )
 }
 

@@ -15,10 +15,14 @@ import { MAX_DEPTH } from '../../../../src/requests/json-scanner.ts'
 
 const test = suite('json pairs')
 
-function readAll(body: Buffer, ttlMs: number | null, limits: Limits): PairReader['requests'] {
+function readAll(body: Buffer, ttlMs: number | null, limits: Limits) {
   const reader = new PairReader(body, ttlMs, limits)
   while (!reader.read());
-  return reader.requests
+  return reader.requests.map(({ key, keyStart, keyEnd, value, valueStart, valueEnd, ...rest }) => ({
+    ...rest,
+    key: key.subarray(keyStart, keyEnd),
+    value: value.subarray(valueStart, valueEnd),
+  }))
 }
 
 test('many pairs and long values are read in slices', () => {
@@ -54,6 +58,12 @@ function codeOf(text: string | Buffer, limits = LIMITS): string {
   }
   return 'taken'
 }
+
+test('among so many keys that their hashes collide, each keeps its last value', () => {
+  const keys = Array.from({ length: 5000 }, (_, i) => `k${i}`)
+  const pairs = [...keys.map((key) => `"${key}":1`), ...keys.map((key) => `"\\u006b${key.slice(1)}":2`)]
+  assert.is(read(`{${pairs}}`).join(), keys.map((key) => [key, '2', ValueKind.Json]).join())
+})
 
 const VERBATIM = [
   '1',

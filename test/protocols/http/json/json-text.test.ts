@@ -47,7 +47,7 @@ test('any string value can be returned and set again, also if it is not UTF-8', 
         const reader = new PairReader(out.toBuffer(), null, { maxKeyBytes: 1, maxValueBytes: 1000 })
         assert.ok(reader.read())
         const [request] = reader.requests
-        assert.equal(request?.value, Buffer.from(bytes))
+        assert.equal(request?.value.subarray(request.valueStart, request.valueEnd), Buffer.from(bytes))
       },
     ),
   )
