@@ -122,7 +122,7 @@ test('reads of collections count as reads, and as hits if the key exists, here o
   for (const key of ['key0', 'key1'])
     client.send(bulks('HLEN', key) + bulks('HSET', key, 'field', 'value') + bulks('HLEN', key))
   await client.expect(':0\r\n:1\r\n:1\r\n'.repeat(2))
-  assert.equal(countsOf(cluster), [0, 4, 2])
+  assert.equal(countsOf(cluster), [2, 4, 2])
 })
 
 test.run()

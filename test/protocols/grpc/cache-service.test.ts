@@ -122,11 +122,11 @@ test('Expire sets and removes the time to live', () =>
   }))
 
 test('Set can keep the TTL and the tags of the old value', () =>
-  withLocalServer(async ({ client }) => {
+  withServer({ cache: localCache().cache }, async ({ client }) => {
     const tags = [Buffer.from('t')]
     for (const keep_ttl of [true, false]) {
       for (const keep_tags of [true, false]) {
-        await client.call('Set', { key, value, ttl_ms: 5000, tags })
+        await client.call('Set', { key, value, ttl_ms: HOUR_MS, tags })
         await client.call('Set', { key, value, keep_ttl, keep_tags })
         assert.is((await client.call<GetResponse>('Get', { key })).expires_at_ms > 0, keep_ttl)
         assert.is((await client.call<{ keys: number }>('Invalidate', { tags, dry_run: true })).keys, Number(keep_tags))

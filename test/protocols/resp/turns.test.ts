@@ -123,7 +123,7 @@ test('operations are started in slices of 500', () => {
   assert.is(clock.waiting.length, 0)
 })
 
-test('slow operations are started in time slices of two milliseconds', () => {
+test('slow operations are started for two milliseconds, and then in steps of the request queue', () => {
   const { cache } = localCache()
   const clock = new SteppedClock()
   const operations = Array.from({ length: 5 }, (_, i) => new Operation().reset(Op.Get).setKey(Buffer.from(`k${i}`)))
@@ -134,9 +134,9 @@ test('slow operations are started in time slices of two milliseconds', () => {
     answered.push(index)
   }
   executeMany(cache, clock, operations, each, () => done++)
-  for (const total of [2, 4]) {
+  for (const total of [2, 3, 4]) {
     assert.equal([answered.length, done], [total, 0])
-    clock.waiting.shift()?.()
+    while (answered.length === total && clock.waiting.length > 0) clock.waiting.shift()?.()
   }
   assert.equal([answered, done, clock.waiting.length], [[0, 1, 2, 3, 4], 1, 0])
 })
@@ -157,7 +157,7 @@ test('a small number of operations is executed synchronously', () => {
   assert.is(clock.waiting.length, 0)
 })
 
-test('items are processed in time slices of two milliseconds, until one ends the loop', () => {
+test('items are processed in time slices, until one ends the loop', () => {
   const clock = new SteppedClock()
   const seen: number[] = []
   let done = 0
@@ -168,9 +168,9 @@ test('items are processed in time slices of two milliseconds, until one ends the
   forEachInSlices(clock, [0, 1, 2, 3, 4, 5, 6], each, () => done++)
   assert.equal(seen, [0, 1])
   clock.waiting.shift()?.()
-  assert.equal(seen, [0, 1, 2, 3])
+  assert.equal(seen, [0, 1, 2])
   assert.is(done, 0)
-  clock.waiting.shift()?.()
+  while (clock.waiting.length > 0) clock.waiting.shift()?.()
   assert.equal(seen, [0, 1, 2, 3, 4])
   assert.is(done, 1)
   assert.is(clock.waiting.length, 0)

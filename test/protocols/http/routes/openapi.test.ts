@@ -273,11 +273,20 @@ test('the documented limits are enforced', async ({ port, document }) => {
     const wrong: (string | number)[] =
       type === 'integer' ? [Number(minimum) - 1, Number(maximum) + 1, 'x', 1.5] : type === 'boolean' ? ['yes', 1] : []
     for (const value of wrong) assert.is((await call(port, `/search?${name}=${value}`)).status, 400, `${name}=${value}`)
-    for (const value of type === 'integer' ? [minimum, maximum] : type === 'boolean' ? [true, false] : ['YQ']) {
+    const text = name === 'max-stale' ? '1s' : 'YQ'
+    for (const value of type === 'integer' ? [minimum, maximum] : type === 'boolean' ? [true, false] : [text]) {
       assert.is((await call(port, `/search?${name}=${value}`)).status, 200, `${name}=${value}`)
     }
   }
-  assert.equal(search.map(({ name }) => name).sort(), ['cursor', 'database', 'limit', 'prefix', 'suffix', 'values'])
+  assert.equal(search.map(({ name }) => name).sort(), [
+    'cursor',
+    'database',
+    'limit',
+    'max-stale',
+    'prefix',
+    'suffix',
+    'values',
+  ])
   for (const path of ['/get/{key}', '/v1/{key}', '/keys/{key}', '/v1/keys/{key}']) {
     const key = document.paths[path]?.['get']?.parameters?.find(({ name }) => name === 'key')
     const length = Number(key?.schema['maxLength'])
