@@ -17,7 +17,6 @@ import { throughputChart } from './throughput-chart.ts'
 const CONNECTIONS = 50
 const KEYS = 100_000
 const PAIRS_AT_A_TIME = 1_000
-const FEW_PAIRS = 20
 const SECONDS = 5
 const WARM_SECONDS = 1
 const REQUEST_LIMIT_MS = 30_000
@@ -27,7 +26,6 @@ const LARGE_VALUE_BYTES = 1_000_000
 
 const GET_KEY = '`GET /get/{key}`'
 const GET_LARGE = `${GET_KEY} of 1 MB`
-const GET_ALL = `\`GET /\` of ${FEW_PAIRS} pairs`
 
 export interface HttpSubjects {
   readonly jackdaw: Subject
@@ -48,15 +46,9 @@ export async function measureHttp(
   const paths = Array.from({ length: KEYS }, (_, i) => `/get/${mixedKey(i)}`)
   writeFileSync(pathsFile, `${shuffle(new SeededRandom(1), paths).join('\n')}\n`)
   const load = { seconds: plan.quick ? 1 : SECONDS, connections: CONNECTIONS }
-  const all: HttpLoad = { ...load, path: '/' }
   const key: HttpLoad = { ...load, path: '/', pathsFile }
   const large: HttpLoad = { ...load, path: '/get/large' }
   await measureInTurn('HTTP', plan, subjects, async (server, subject) => {
-    await setPairs(server, 0, FEW_PAIRS)
-    if (subject === jackdaw) {
-      await wrk(server, { ...all, seconds: WARM_SECONDS })
-      samples.add(GET_ALL, subject.name, await wrk(server, all))
-    }
     for (let from = 0; from < KEYS; from += PAIRS_AT_A_TIME) await setPairs(server, from, PAIRS_AT_A_TIME)
     await expectValue(server)
     await wrk(server, { ...key, seconds: WARM_SECONDS })
@@ -94,7 +86,6 @@ export async function measureHttp(
       ...subjects.map((subject) => row(GET_KEY, subject, subject === rival ? null : rival)),
       ...(rival === null ? [] : [row(GET_LARGE, rival, null)]),
       row(GET_LARGE, jackdaw, rival),
-      row(GET_ALL, jackdaw, null),
     ],
     notes,
     chart: { name: 'Requests per second over HTTP', file: 'throughput-http.svg', svg: throughputChart(names, bars) },

@@ -19,6 +19,9 @@ import { measureApplications } from './applications/index.ts'
 import { measureCacheAside } from './cache-aside.ts'
 import { measureFailovers, measureStops } from './cluster/index.ts'
 import { measureLatency } from './cluster/latency.ts'
+import { measureCapacity } from './gateway/capacity.ts'
+import { measureNeighbours } from './gateway/neighbours.ts'
+import { measureRoutes } from './gateway/routes.ts'
 import { measureHostile } from './hostile.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
 import { loadSection, scenarioSection } from './kubernetes.ts'
@@ -67,6 +70,18 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | null>>>
     const rival = installed.has('go') ? await goServer() : null
     const ceiling = installed.has('nginx') ? nginx(JSON.stringify(HTTP_VALUE)) : null
     return measureHttp(plan, { jackdaw: jackdaw('http'), rival, ceiling }, notes)
+  },
+
+  async routes(plan) {
+    return has('wrk') && has('go') ? measureRoutes(plan, await goServer()) : null
+  },
+
+  async neighbours(plan) {
+    return has('wrk') ? measureNeighbours(plan) : null
+  },
+
+  async capacity(plan) {
+    return has('wrk') ? measureCapacity(plan) : null
   },
 
   memory(plan) {
@@ -145,6 +160,9 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | null>>>
 /** The benchmarks of each section of the page. */
 const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>> = {
   bench: { page: MAIN_PAGE, names: ['resp', 'http'] },
+  'bench routes': { page: MAIN_PAGE, names: ['routes'] },
+  'bench neighbours': { page: MAIN_PAGE, names: ['neighbours'] },
+  'bench capacity': { page: 'docs/concepts/scaling.md', names: ['capacity'] },
   'bench aside': { page: MAIN_PAGE, names: ['aside'] },
   'bench paced': { page: MAIN_PAGE, names: ['paced'] },
   'bench applications': { page: PIPELINES_PAGE, names: ['applications'] },

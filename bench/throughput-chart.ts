@@ -12,24 +12,29 @@ const [WIDTH, LEFT, LONGEST_BAR] = [840, 200, 440]
 const [BAR_HEIGHT, GAP] = [14, 12]
 const RIVAL_COLOUR = '#aaa'
 
-/** The first server stands out. */
-export function throughputChart(servers: readonly string[], groups: readonly BarGroup[]): string {
+/** The first server stands out. With `relative`, the figures are ratios on one scale. */
+export function throughputChart(
+  servers: readonly string[],
+  groups: readonly BarGroup[],
+  relative?: { readonly name: string; readonly most: number },
+): string {
   const elements: string[] = []
   let y = GAP
   for (const { title, perSecond } of groups) {
-    const most = Math.max(...perSecond.map((rate) => rate ?? 0))
+    const most = relative?.most ?? Math.max(...perSecond.map((rate) => rate ?? 0))
     elements.push(text(LEFT - 8, y + BAR_HEIGHT - 3, 'end', title.replaceAll('`', '')))
     for (const [i, rate] of perSecond.entries()) {
       if (rate === null) continue
       const width = Math.round((LONGEST_BAR * rate) / most)
       const colour = i === 0 ? COLOURS[0] : RIVAL_COLOUR
+      const label = relative ? rate.toFixed(1) : `${thousands(rate)}/s`
       elements.push(
         `<rect x="${LEFT}" y="${y}" width="${width}" height="${BAR_HEIGHT - 2}" fill="${colour}"/>`,
-        text(LEFT + width + 6, y + BAR_HEIGHT - 3, 'start', `${thousands(rate)}/s, ${servers[i]}`),
+        text(LEFT + width + 6, y + BAR_HEIGHT - 3, 'start', `${label}, ${servers[i]}`),
       )
       y += BAR_HEIGHT
     }
     y += GAP
   }
-  return image('Requests per second', WIDTH, y, elements)
+  return image(relative?.name ?? 'Requests per second', WIDTH, y, elements)
 }

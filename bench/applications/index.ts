@@ -35,22 +35,22 @@ export async function measureApplications({ rounds, quick }: Plan): Promise<Sect
   }
   const rows: string[][] = []
   for (const profile of ['cache', 'store']) {
-    const isStore = profile === 'store'
-    await using pods = await Pods.start(3, DEFAULT_STORE_MIB, { isPersistent: isStore }, { profile })
+    const isDurable = profile === 'store'
+    await using pods = await Pods.start(3, DEFAULT_STORE_MIB, { isPersistent: isDurable }, { profile })
     await using rivals = new AsyncDisposableStack()
     const startValkey = async (...flags: string[]): Promise<ServerProcess> => {
-      const server = rivals.adopt(await valkeyServer(0, isStore, flags).start(), (one) => one.end())
+      const server = rivals.adopt(await valkeyServer(0, isDurable, flags).start(), (one) => one.end())
       server.moveTo(BOTH_CORES)
       return server
     }
     const valkey = await startValkey()
-    for (let replicas = isStore ? 2 : 1; replicas > 0; replicas--)
+    for (let replicas = isDurable ? 2 : 1; replicas > 0; replicas--)
       await startValkey('--replicaof', HOST, String(valkey.port))
     await pause(SETTLE_MS)
-    const asked = isStore ? [await pods.primary()] : pods.all
+    const asked = isDurable ? [await pods.primary()] : pods.all
     const rates = new Samples<number>()
     for (const [workload, title] of Object.entries(WORKLOADS)) {
-      if (workload === 'jobs' && !isStore) continue
+      if (workload === 'jobs' && !isDurable) continue
       await rateOf(workload, asked, WARM_SECONDS)
       for (let round = 0; round < rounds; round++) {
         rates.add(workload, 'own', await rateOf(workload, asked, SECONDS))
