@@ -13,6 +13,11 @@
 /** The time for one step, and the least budget of a turn. Higher: short requests wait longer. */
 export const STEP_MS = 0.5
 /**
+ * If few steps wait, they share this time instead. Lower: a single import sends its writes to other
+ * members in more and smaller messages.
+ */
+const ROUND_MS = 2
+/**
  * If other work makes the turns long, the budget is this share of that work's time, up to
  * `MAX_BUDGET_MS`. Lower: many short requests can slow the long ones down until they time out.
  */
@@ -83,9 +88,10 @@ export class RoundRobinQueue implements RequestQueue {
       return
     }
     this.#turnEndMs = nowMs + Math.min(MAX_BUDGET_MS, Math.max(STEP_MS, (nowMs - this.#scheduledMs) * BUDGET_SHARE))
+    const stepMs = Math.max(STEP_MS, ROUND_MS / this.#steps.length)
     // The steps that are added meanwhile wait for the next turn.
     for (let left = this.#steps.length; left > 0 && nowMs < this.#turnEndMs; left--) {
-      this.stepEndMs = nowMs + STEP_MS
+      this.stepEndMs = nowMs + stepMs
       this.#steps.shift()?.()
       nowMs = this.#clock.now()
     }

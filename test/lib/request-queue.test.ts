@@ -8,6 +8,8 @@ const test = suite('request queue')
 class Loop {
   readonly queue = new RoundRobinQueue({ now: () => this.#nowMs, soon: (fn) => this.#due.push(fn) })
   readonly #due: (() => void)[] = []
+  /** The time that the latest step was given. */
+  allowedMs = 0
   #nowMs = 0
   #steps = ''
 
@@ -15,7 +17,7 @@ class Loop {
   start(names: string, stepMs: number): this {
     for (const name of names) {
       const step = (): void => {
-        assert.is(this.queue.stepEndMs, this.#nowMs + STEP_MS)
+        this.allowedMs = this.queue.stepEndMs - this.#nowMs
         this.#nowMs += stepMs
         this.#steps += name
         this.queue.add(step)
@@ -42,6 +44,15 @@ class Loop {
 test('requests share the budget of a turn, and leave the next turns to short requests', () => {
   const loop = new Loop().start('abcde', STEP_MS / 2)
   assert.is(loop.turns(9), 'ab - - - cd - - - ea')
+})
+
+test('few requests get longer steps', () => {
+  const loops = ['a', 'ab', 'abcdefgh'].map((names) => new Loop().start(names, 1))
+  for (const loop of loops) loop.turn()
+  assert.equal(
+    loops.map(({ allowedMs }) => allowedMs),
+    [2, 1, STEP_MS],
+  )
 })
 
 test('a step above the budget runs alone, and leaves no debt', () => {

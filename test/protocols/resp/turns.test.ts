@@ -134,7 +134,7 @@ test('slow operations are started for two milliseconds, and then in steps of the
     answered.push(index)
   }
   executeMany(cache, clock, operations, each, () => done++)
-  for (const total of [2, 3, 4]) {
+  for (const total of [2, 4]) {
     assert.equal([answered.length, done], [total, 0])
     while (answered.length === total && clock.waiting.length > 0) clock.waiting.shift()?.()
   }
@@ -168,7 +168,7 @@ test('items are processed in time slices, until one ends the loop', () => {
   forEachInSlices(clock, [0, 1, 2, 3, 4, 5, 6], each, () => done++)
   assert.equal(seen, [0, 1])
   clock.waiting.shift()?.()
-  assert.equal(seen, [0, 1, 2])
+  assert.equal(seen, [0, 1, 2, 3])
   assert.is(done, 0)
   while (clock.waiting.length > 0) clock.waiting.shift()?.()
   assert.equal(seen, [0, 1, 2, 3, 4])
