@@ -18,6 +18,7 @@ import { garbage } from '../../lib/garbage.ts'
 import { encodeEntry, keyEndAt, keyStartAt } from '../../model/entry-codec.ts'
 import type { Done } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
+import { PREFIX_BYTES } from '../../model/stored-key.ts'
 import { INDEX_STEPS, type Store } from '../../store/index.ts'
 import type { Scan, ScanPage, ScanQuery } from '../cache.ts'
 import type { Context } from '../context.ts'
@@ -139,7 +140,7 @@ export class OrderedScan {
   /** Encodes the next matching entries. */
   #part(source: Pick<Store, 'search'>, query: PartQuery, scope: Scope): ScanPart {
     const { hybrid, ownership } = this.#context
-    const { after, values, limit, isSmall } = query
+    const { suffix, after, values, limit, isSmall } = query
     const writer = this.#writer
     const maxBytes = isSmall ? MAX_FIRST_PART_BYTES : Number.POSITIVE_INFINITY
     let count = 0
@@ -148,6 +149,8 @@ export class OrderedScan {
     writer.reset()
     const scannedTo = source.search(query, hybrid.physicalMs(), SEARCH_STEPS, (found) => {
       if (scope === 'primaries' && !ownership.isPrimary(slotOf(found.key, found.keyStart, found.keyEnd))) return true
+      // The store compares stored keys, so a suffix may have matched a part of the database prefix.
+      if (found.key[found.keyStart] === 0 && found.keyEnd - found.keyStart - PREFIX_BYTES < suffix.length) return true
       bytes += found.bytes
       if (bytes > maxBytes) return false
       lastAt = writer.length

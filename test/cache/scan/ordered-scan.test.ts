@@ -180,6 +180,13 @@ test('prefix, suffix and start limit the scan', () => {
   assert.equal(cluster.scanAll({ after: Buffer.from('key:000999') }), ['kez:0', 'other'])
 })
 
+test('a suffix does not match the database prefix of a stored key', () => {
+  const cluster = new ScanCluster()
+  const database10 = '\0\n'
+  for (const key of ['a', '\na']) cluster.put(database10 + key)
+  assert.equal(cluster.scanAll({ prefix: Buffer.from(database10), suffix: Buffer.from('\na') }), ['\na'])
+})
+
 test('only the primary of a slot returns its keys, because replicas may be behind', () => {
   const cluster = new ScanCluster()
   for (const key of names(60)) {
