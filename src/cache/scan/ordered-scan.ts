@@ -66,6 +66,8 @@ export class OrderedScan {
       scanId: Math.floor(random.next() * 2 ** 32),
     }
     let isClosed = false
+    /** Whether a primary is still working on this page. Its pass must not be left behind. */
+    let awaitsPrimary = false
     const deliver = (parts: readonly (ScanPart | null)[], done: Done<ScanPage>): void => {
       if (isClosed) return
       if (!parts.every((part) => part !== null)) {
@@ -86,6 +88,7 @@ export class OrderedScan {
           if (error !== null) done(error, null)
           else {
             const parts = responses.map(({ response }) => response)
+            awaitsPrimary = parts.includes(null)
             clock.queue.add(() => deliver(parts, done))
           }
         },
@@ -94,7 +97,7 @@ export class OrderedScan {
     const next: Scan['next'] = (done) =>
       clock.queue.add(() => {
         if (isClosed) return
-        if (!this.#reads.mayReadAllHere(maxStaleMs, lastWrittenMs)) {
+        if (awaitsPrimary || !this.#reads.mayReadAllHere(maxStaleMs, lastWrittenMs)) {
           askPrimaries(done)
           return
         }
