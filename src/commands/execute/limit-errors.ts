@@ -8,11 +8,11 @@
  */
 import { Op } from '../../cache/operation.ts'
 import { LIMIT_ERRORS } from '../../model/errors.ts'
-import { failureText, STRING_TOO_LONG } from '../table/failure-reply.ts'
+import { failureText } from '../table/failure-reply.ts'
 
 export const AFTER_REFUSAL: string = failureText('EARLIER_COMMAND_REFUSED', Op.Get)
 
-const TEXTS = Array.from(LIMIT_ERRORS, (code) => failureText(code, Op.Get)).concat(STRING_TOO_LONG)
+const TEXTS = Array.from(LIMIT_ERRORS, (code) => failureText(code, Op.Get))
 const PATTERNS: readonly RegExp[] = [
   /^ERR (a|an|the) (key|value|item) has \d+ bytes, over the limit/,
   /^ERR The key has [\d.]+ MiB/,
@@ -26,6 +26,8 @@ const PATTERNS: readonly RegExp[] = [
   /^ERR (it is too large for one message|a transaction over several slots may have)/,
   /^ERR the \w+ of the transaction are over the limit/,
   /^ERR value is out of range, value must between -1000000 /,
+  // Outside a script, the outcome tells this limit from that of Redis, which has the same text.
+  /^ERR string exceeds maximum allowed size .* script: /,
   // To its clients, a sharded database is a single Redis, which has no such rules.
   /^ERR (BY and GET options of SORT denied|Script attempted to access a non local key)/,
   /^ERR This Redis command waits for other members/,

@@ -84,7 +84,7 @@ test('scripts, flushes, writes to locked slots and writes in later units are ref
 })
 
 test('errors that Redis has too, and limits that a script handles, stop nothing', async () => {
-  for (const first of ['LPOP {a}text', 'SETRANGE {a}text -1 x', `EVAL ${CAUGHT} 1 {a}text`])
+  for (const first of ['LPOP {a}text', 'SETRANGE {a}text 600000000 x', `EVAL ${CAUGHT} 1 {a}text`])
     await check(first, 'DEL {a}source', false)
 })
 
