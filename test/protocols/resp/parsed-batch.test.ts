@@ -22,7 +22,7 @@ const COMMANDS: readonly string[] = [
     'EXISTS k',
     'DEL k',
     'SETNX k w',
-    'EXPIRE k 100',
+    'EXPIRE k 77999',
     'TTL k',
     'PERSIST k',
   ],
@@ -80,7 +80,8 @@ test('pipelined commands have the same results as commands without batches', asy
     const replies = []
     for (const client of clients) {
       client.send([...commands, ['ECHO', 'the end']].map((words) => bulks(...words)).join(''))
-      replies.push(await client.readTo('$7\r\nthe end\r\n'))
+      // The two servers answer at different times, so their TTLs can differ.
+      replies.push((await client.readTo('$7\r\nthe end\r\n')).replace(/:77\d{3}\r/g, ':TTL\r'))
     }
     assert.is(replies[0], replies[1], `round ${round}: ${JSON.stringify(commands)}`)
   }
