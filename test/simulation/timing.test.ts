@@ -1,5 +1,4 @@
 /** Where the time of a request goes, on a network on which each message takes 10 ms. */
-import { setRequestOf } from '../support/operations.ts'
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -7,7 +6,7 @@ import type { Cache } from '../../src/cache/cache.ts'
 import { AckMode } from '../../src/cache/operation.ts'
 import { Timing } from '../../src/model/timing.ts'
 import { cluster } from '../support/cluster.ts'
-import { getOf, setOf } from '../support/operations.ts'
+import { getOf, setOf, setRequestOf } from '../support/operations.ts'
 
 const test = suite('simulation: timing')
 const run = cluster({ nodes: 3, seed: 1, network: { minDelayMs: 10, maxDelayMs: 10, loss: 0 } })
