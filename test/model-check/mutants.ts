@@ -21,7 +21,6 @@ export const DECISIONS: Readonly<Record<string, readonly [string, string]>> = {
   'old-copy-serves': ['!fitsPowerCut(answers, holders, set)', 'false'],
   'power-cut-needs-operator': ['!fitsPowerCut(answers, holders, set)', 'true'],
   'new-volume-testifies': ['2 * witnesses.length >= set.voters', 'true'],
-  'stopped-majority-counts': ['wasWatched && ', ''],
   'stopped-replica-counts': [" && holders.some(({ since }) => since === 'running' || since === 'crashed')", ''],
   'new-volume-starts-empty': ['hasVolumes ? absent', 'hasVolumes ? []'],
   'nearest-copy-wins': ['compareStamps(a.position, b.position)', '0'],

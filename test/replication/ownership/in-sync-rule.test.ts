@@ -37,6 +37,7 @@ function verdict(listed: string, answered: Answered): string {
 const CASES: readonly (readonly [string, string, Answered, string])[] = [
   ['a listed replica takes over', 'ab', { b: 'running', c: 'running' }, 'whole'],
   ['an unlisted replica waits', 'a', { b: 'running', c: 'running' }, 'a'],
+  ['a replica may have gone on alone after a crash and a stop', 'ab', { a: 'crashed', c: 'left' }, 'b'],
   ['a restarted primary needs no replica', 'ab', { a: 'crashed', c: 'running' }, 'whole'],
   ['crashed replicas wait for the primary', 'abc', { b: 'crashed', c: 'crashed' }, 'a'],
   ['after a power cut, the absent member may have been the last primary', 'abc', { a: 'crashed', b: 'crashed' }, 'c'],
