@@ -359,7 +359,8 @@ function termOf(ms: number, [name, counter]: Primary): Term {
     ms,
     counter: 0,
     founder: '',
-    source: null,
+    // The model begins with a store that has been running for a while.
+    source: { name: '', generation: 1 },
     fork: ZERO_STAMP,
     inheritedStampMs: 0,
     inheritedTermMs: 0,

@@ -126,8 +126,12 @@ function fitsPowerCut(answers: readonly Answer[], holders: readonly Answer[], se
   const ofPrimary = answers.find(({ name }) => name === last.name)?.copy ?? null
   if (isRecent(ofPrimary)) return true
   // A primary delays writes while its volume is behind. So if the volume has not even recorded the
-  // primary's term, that term had only just begun.
-  const hasJustBegun = !hasNewVolume && ofPrimary?.term.name !== last.name
+  // primary's term, that term had only just begun. In the first seconds of a store, that volume
+  // may have recorded nothing at all, and so look new.
+  const { source, ms: foundedMs } = last.history
+  const knownMs = Math.max(set.ms, ...answers.map(({ copy }) => copy?.position.ms ?? 0))
+  const isNewStore = source === null && knownMs - foundedMs <= CURRENT_ON_DISK_MS
+  const hasJustBegun = (isNewStore || !hasNewVolume) && ofPrimary?.term.name !== last.name
   return hasJustBegun && answers.some(({ copy, since }) => since === 'crashed' && isRecent(copy))
 }
 
