@@ -11,11 +11,13 @@ import type { Context } from './core/context.ts'
 import type { MemoryPressure } from './memory/memory-pressure.ts'
 import { LEAVE_NOTICE_MS } from './options.ts'
 import type { Failover } from './ownership/failover.ts'
+import type { InSyncSets } from './replicas/in-sync-sets.ts'
 
 export interface LifecycleParts {
   readonly conflicts: Pick<Conflicts, 'isPending'>
   readonly failover: Pick<Failover, 'failedOverTotal'>
   readonly pressure: Pick<MemoryPressure, 'refusedTotal' | 'isPostponed'>
+  readonly sets: Pick<InSyncSets, 'listsSelf'>
 }
 
 export class Lifecycle {
@@ -46,17 +48,22 @@ export class Lifecycle {
    *
    * If any key may be evicted, this member does not wait for optional copies that do not fit. It
    * can still make room for them when their primary stops.
+   *
+   * In a store, a copy counts only once the in-sync set lists it. Until then, it could not replace
+   * the primary.
    */
   hasAssignedCopies(): boolean {
-    const { members, store, table } = this.#context
-    const { failover, pressure } = this.#parts
+    const { members, partition, store, table } = this.#context
+    const { failover, pressure, sets } = this.#parts
     if (table.unowned.size > 0) return false
     if (failover.failedOverTotal > 0 && pressure.refusedTotal > 0) return true
     const [self, { copyCount, ring }] = [this.#context.self().name, this.#context.view()]
     // A primary sends copies according to its own option `replicas`.
     const copies = Math.min(members.fewestReplicas() + 1, copyCount)
+    const usable = table.inSyncSet().copy()
+    if (partition === 'refuse') for (const slot of table.inSyncSet()) if (!sets.listsSelf(slot)) usable.delete(slot)
     const missing = filterRanges(
-      SlotSet.all().removeAll(table.activeSlots).removeAll(table.inSyncSet()),
+      SlotSet.all().removeAll(table.activeSlots).removeAll(usable),
       (from, to) => ring.rangeEnd(from, to),
       (slot) => ring.rank(slot, self, copies) < copies,
     )

@@ -193,7 +193,7 @@ export class Replication {
     const failover = new Failover(context, { replicas, streams, volume, lostSlots, lease })
     const fence = new Fence(context, replicas, failover)
     const stability = new Stability(context, { replicas, failover, transfer })
-    const lifecycle = new Lifecycle(context, { conflicts, failover, pressure })
+    const lifecycle = new Lifecycle(context, { conflicts, failover, pressure, sets })
     this.#failover = failover
     this.#fence = fence
     this.#stability = stability

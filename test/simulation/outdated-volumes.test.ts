@@ -113,6 +113,45 @@ test("a power cut of all needs no operator if a replica's new copy had not reach
   scene.close()
 })
 
+test("a power cut of a new store needs no operator if nothing had reached the primary's volume", () => {
+  const scene = new Scene(3)
+  const { name } = scene.primary
+  assert.is(scene.tryWrite(name), 'done')
+  scene.clock.advance(1500)
+  scene.losePower()
+  scene.volumes.delete(name)
+  scene.startAll()
+  scene.settle()
+  assert.is(scene.tryWrite(name), 'done')
+  scene.close()
+})
+
+test('later, a power cut and a new volume for the first primary need a takeover', () => {
+  const scene = new Scene(3)
+  const { name } = scene.primary
+  scene.clock.advance(20_000)
+  scene.losePower()
+  scene.volumes.delete(name)
+  scene.startAll()
+  scene.assertNeedsTakeover(name)
+  scene.close()
+})
+
+for (const from of [0, 1]) {
+  test(`as soon as three pods are ready after a scale from ${from}, the primary may be lost`, () => {
+    const scene = new Scene(3).writeWith(A, 'primary')
+    scene.scale(from)
+    scene.clock.advance(8000)
+    scene.platform.scale(3)
+    for (const name of [A, B, C].slice(from)) scene.start(name)
+    scene.runUntil(() => scene.members.every(({ node }) => node.ready().ok), LONG_MS, 'three ready pods', 1)
+    scene.kill(scene.primary.name)
+    assert.ok(scene.acknowledgedIn(10_000) > 0)
+    assert.equal(scene.read(scene.primary, scene.acknowledged), ['kept'])
+    scene.close()
+  })
+}
+
 test('with `always`, a replica whose files have a gap has no complete copy after a power cut', () => {
   const scene = new Scene(3, 1, {}, 'always').writeWith(A, 'primary')
   scene.disk(B).fault = (_, call) => (call.startsWith('sync') ? new Error('EIO') : 0)

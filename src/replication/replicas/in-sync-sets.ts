@@ -124,6 +124,13 @@ export class InSyncSets {
     return [this.of(slot), ...this.#proposals(slot)].some((set) => set?.members.includes(name))
   }
 
+  /** Whether this process has received a set of the slot's current history that lists it. */
+  listsSelf(slot: number): boolean {
+    const set = this.of(slot)
+    if (set === null || this.since(slot) !== 'running') return false
+    return set.members.includes(this.#context.self().name) && sameHistory(set.term, this.#context.table.knownTerm(slot))
+  }
+
   /** Whether the replica can continue with the recorded set if the slot is transferred to it. */
   mayTransfer(slot: number, to: ReplicationSender): boolean {
     if (!this.#isUsed) return true
