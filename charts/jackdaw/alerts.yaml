@@ -249,7 +249,7 @@
   for: 5m
   labels: { severity: warning }
   annotations:
-    summary: A volume is 80 % full, or has no room for the next snapshot.
+    summary: A volume is 80 % full, or has no space for the next snapshot.
     runbook_url: storage.md#jackdawdiskfillingup
     description: "The volume of {{ $labels.pod }} has only {{ $value | humanize1024 }}B free. Expand it."
 - alert: JackdawMemoryFillingUp

@@ -99,8 +99,8 @@ export class Database implements Cache {
     this.#isSelected = selected !== null
   }
 
-  get hasRoom(): boolean {
-    return this.#store.hasRoom(this.nowMs)
+  get hasSpace(): boolean {
+    return this.#store.hasSpace(this.nowMs)
   }
 
   get isCongested(): boolean {

@@ -23,7 +23,7 @@
 import { copyBytes, NO_BYTES } from '../lib/bytes.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import { type CollectionKind, ValueKind } from '../model/item.ts'
-import { OWN_BUFFER_BYTES, RECORD_ROOM_BYTES } from '../model/own-buffer.ts'
+import { OWN_BUFFER_BYTES, RECORD_SPACE_BYTES } from '../model/own-buffer.ts'
 import { work } from '../model/work.ts'
 import { putUint32, uint32At } from './item-encoding.ts'
 import { ENTRY_BYTES, HEADER_BYTES, LEAF_BYTES, Leaves } from './leaves.ts'
@@ -89,9 +89,9 @@ const MAX_KEPT_BYTES = 64 * 1024
  * Thrown by `Collection.edit`, before any change, if the collection may not grow. The instances are
  * reused, because capturing a stack trace is slow.
  */
-export class NoRoomError extends Error {
-  static readonly IN_STORE: NoRoomError = new NoRoomError('OUT_OF_MEMORY')
-  static readonly IN_COLLECTION: NoRoomError = new NoRoomError('COLLECTION_TOO_LARGE')
+export class NoSpaceError extends Error {
+  static readonly IN_STORE: NoSpaceError = new NoSpaceError('OUT_OF_MEMORY')
+  static readonly IN_COLLECTION: NoSpaceError = new NoSpaceError('COLLECTION_TOO_LARGE')
   readonly code: ErrorCode
 
   private constructor(code: ErrorCode) {
@@ -163,7 +163,7 @@ export class Collection extends Leaves {
   }
 
   /**
-   * Makes an empty collection large, with room for `Sequence.appendLeaf` to add `bytes` of items.
+   * Makes an empty collection large, with space for `Sequence.appendLeaf` to add `bytes` of items.
    * Any two neighbouring leaves must have more than `LEAF_BYTES` together.
    */
   reserveLeaves(bytes: number): void {
@@ -209,7 +209,7 @@ export class Collection extends Leaves {
    * converting it to the large format. A command can first ask with a cheap upper bound, and
    * compute the exact size only if the answer is no.
    */
-  hasRoom(items: number, bytes: number): boolean {
+  hasSpace(items: number, bytes: number): boolean {
     if (items === 0) return true
     if (!this.isLarge) return this.#isSmall(this.smallItems + items, this.used + bytes)
     const growth = this.#withIndex(items, bytes)
@@ -235,7 +235,7 @@ export class Collection extends Leaves {
    * leaf. `bytes` is the most by which the total size of the items grows during the command. It is
    * negative if the command first removes more than it adds. Cursors stay valid unless a small
    * collection becomes large. Further calls in the same command have no effect. Throws
-   * `NoRoomError`, in O(1), if the collection may not grow.
+   * `NoSpaceError`, in O(1), if the collection may not grow.
    *
    * Once a command has changed the stored value in place, it must not need a larger value. If the
    * store refused the larger copy, the stored value would be left with half of the changes. The
@@ -246,9 +246,9 @@ export class Collection extends Leaves {
     this.#isEdited = true
     if (!this.#isLongWrite) work.commit()
     if (!this.isLarge) {
-      if (!this.hasRoom(items, bytes)) this.#enlarge(items, Math.max(0, bytes))
+      if (!this.hasSpace(items, bytes)) this.#enlarge(items, Math.max(0, bytes))
       else if (!this.#isCopied) this.#moveToCopy(this.#copy, MAX_KEPT_BYTES)
-    } else if (!this.hasRoom(items, bytes)) this.#grow(items, this.#withIndex(items, bytes))
+    } else if (!this.hasSpace(items, bytes)) this.#grow(items, this.#withIndex(items, bytes))
     if (!this.#isLongWrite || this.#isCopied || !work.mayRefuse) return
     this.#backup = work.allocate(this.end - this.start)
     this.buffer.copy(this.#backup, 0, this.start, this.end)
@@ -350,15 +350,15 @@ export class Collection extends Leaves {
   }
 
   /**
-   * Copies a large collection into a value with room for `growth` more bytes. Throws `NoRoomError`
+   * Copies a large collection into a value with space for `growth` more bytes. Throws `NoSpaceError`
    * if the collection or the store would be too full.
    */
   #grow(items: number, growth: number): void {
     const packed = this.packedBytes + growth
-    if (growth > 0 && packed > FULL_BYTES) throw NoRoomError.IN_COLLECTION
+    if (growth > 0 && packed > FULL_BYTES) throw NoSpaceError.IN_COLLECTION
     const size = this.end - this.start
     const wanted = this.#sizeFor(packed, SIZE.grown)
-    if (wanted > MAX_KEPT_BYTES && wanted > size && !this.mayGrow(wanted - size, wanted)) throw NoRoomError.IN_STORE
+    if (wanted > MAX_KEPT_BYTES && wanted > size && !this.mayGrow(wanted - size, wanted)) throw NoSpaceError.IN_STORE
     const bytes = Math.max(size, wanted, packed + this.#entryBytesFor(items))
     this.#moveToCopy(this.#zeros(bytes), bytes)
   }
@@ -370,7 +370,7 @@ export class Collection extends Leaves {
    */
   #zeros(bytes: number): Buffer {
     if (bytes <= MAX_KEPT_BYTES) return this.#copy.fill(0, 0, bytes)
-    return Buffer.alloc(bytes < OWN_BUFFER_BYTES ? bytes : bytes + RECORD_ROOM_BYTES)
+    return Buffer.alloc(bytes < OWN_BUFFER_BYTES ? bytes : bytes + RECORD_SPACE_BYTES)
   }
 
   #use(buffer: Buffer, bytes: number): void {

@@ -47,7 +47,7 @@ export function editForItems({ args, collection }: Call): void {
   const { buffer, end: first } = args
   const count = args.count() >>> (items.hasValues ? 1 : 0)
   let bytes = args.remainingBytes
-  if (collection.length > 0 && !collection.hasRoom(count, bytes)) {
+  if (collection.length > 0 && !collection.hasSpace(count, bytes)) {
     // An item that replaces an existing one reuses its bytes. Subtract those bytes, so that the
     // value is not enlarged needlessly.
     while (args.hasMore) {

@@ -248,7 +248,7 @@ export class Leaves {
     putUint32(buffer, list, at)
   }
 
-  /** Returns the position of a free block with room for `bytes`, or 0. */
+  /** Returns the position of a free block with space for `bytes`, or 0. */
   #takeFree(bytes: number): number {
     if (bytes > LEAF_BYTES) return 0
     const { buffer, start } = this

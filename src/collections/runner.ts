@@ -14,7 +14,7 @@ import { isPatch, isValidPatch, patchedLength } from '../model/patch.ts'
 import { compareVersions } from '../model/version.ts'
 import { Cost, TOO_COSTLY, work } from '../model/work.ts'
 import { Call, type CollectionCommand } from './call.ts'
-import { LONG_WRITE_ITEMS, NoRoomError } from './collection.ts'
+import { LONG_WRITE_ITEMS, NoSpaceError } from './collection.ts'
 import { HASH_COMMANDS, type HashCommand } from './hashes.ts'
 import { LIST_COMMANDS, type ListCommand } from './lists.ts'
 import { SET_COMMANDS, type SetCommand } from './sets.ts'
@@ -78,7 +78,7 @@ export class CommandRunner extends Call {
       return error
     } catch (error) {
       if (error instanceof MalformedError) return 'INTERNAL'
-      if (error instanceof NoRoomError) return error.code
+      if (error instanceof NoSpaceError) return error.code
       if (error !== TOO_COSTLY) throw error
       this.collection.undo()
       this.changed = false

@@ -123,7 +123,7 @@ export class ByteWriter {
   }
 
   /**
-   * Makes room for `length` bytes and returns their position. The caller must write all of them
+   * Makes space for `length` bytes and returns their position. The caller must write all of them
    * into `buffer`.
    */
   claim(length: number): number {

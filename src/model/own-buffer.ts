@@ -18,7 +18,7 @@ export const OWN_BUFFER_BYTES = 4 * 1024 * 1024
  * key and a record header, so the store can keep the whole entry in that buffer instead of copying
  * the value.
  */
-export const RECORD_ROOM_BYTES = 72 * 1024
+export const RECORD_SPACE_BYTES = 72 * 1024
 
 const given = new WeakSet<Buffer>()
 

@@ -88,7 +88,7 @@ const BEHIND_BYTES = 4 * 1024 * 1024
 const RETRY_MS = 10_000
 const TOO_SLOW = 'the disk is slower than the changes'
 const NO_LOG = 'the log that belongs to the snapshot has failed'
-const NO_SPACE = 'the volume has no room for a snapshot'
+const NO_SPACE = 'the volume has no space for a snapshot'
 const TOO_LARGE = 'a transaction or script has written more than the log can hold'
 
 export interface DiskLogParts extends SnapshotParts {

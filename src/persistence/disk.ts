@@ -86,7 +86,7 @@ export class FolderDisk implements Disk {
 
   /**
    * Rejects unless a file can be written and synced here. A full volume passes, because only a
-   * running member can make room, by replacing its logs with a snapshot.
+   * running member can make space, by replacing its logs with a snapshot.
    */
   async checkWritable(): Promise<void> {
     const path = join(this.path, PROBE)

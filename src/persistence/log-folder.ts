@@ -120,11 +120,11 @@ export class LogFolder {
       const usedBytes = files.reduce((sum, name) => sum + (sizes.get(name) as number), 0)
       const missingBytes = bytes - this.freeBytes
       const helps = missingBytes > 0 && missingBytes <= usedBytes
-      const message = 'the volume is full: deleting the outdated files to make room for a snapshot'
+      const message = 'the volume is full: deleting the outdated files to make space for a snapshot'
       if (helps) this.#logger.warn({ missingBytes, files }, message)
       this.#each(helps ? files : [], (name, removed) => this.#disk.remove(name, removed), done)
     }
-    this.#add('room', (done) => {
+    this.#add('space', (done) => {
       const finish = (): void => {
         done()
         if (!this.#isAbandoned) then()

@@ -47,7 +47,7 @@ export class Lifecycle {
    * cluster whose memory is full would never become ready after all its members have restarted.
    *
    * If any key may be evicted, this member does not wait for optional copies that do not fit. It
-   * can still make room for them when their primary stops.
+   * can still make space for them when their primary stops.
    *
    * In a store, a copy counts only once the in-sync set lists it. Until then, it could not replace
    * the primary.

@@ -279,15 +279,15 @@ export class Replication {
     return this.#replicas.isAnyOverLimit
   }
 
-  copiesHaveRoom(slot: number, bytes: number = 0): boolean {
-    return this.#evictions.roomBytes(this.#replicas.of(slot)) > bytes
+  copiesHaveSpace(slot: number, bytes: number = 0): boolean {
+    return this.#evictions.availableBytes(this.#replicas.of(slot)) > bytes
   }
 
   /**
    * Evicts at most `steps` entries, to make space in the slot's replicas for a write of `bytes`.
    * Returns false if more entries must be evicted.
    */
-  makeRoomInCopies(slot: number, bytes: number, steps: number): boolean {
+  makeSpaceInCopies(slot: number, bytes: number, steps: number): boolean {
     return this.#evictions.prepare(bytes, this.#replicas.of(slot), steps)
   }
 

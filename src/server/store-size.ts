@@ -121,9 +121,9 @@ export class StoreSize {
    */
   #spareBytes(): number {
     const { logger, node } = this.#parts
-    const { freeBytes, headroomBytes, roomBytes } = node.store
+    const { freeBytes, headroomBytes, availableBytes } = node.store
     const { allocatedBytes, maxBytes } = node.store.stats()
-    if (roomBytes <= 0 && !this.#hasWarned) {
+    if (availableBytes <= 0 && !this.#hasWarned) {
       this.#hasWarned = true
       logger.warn(
         { targetBytes: this.targetBytes },
@@ -132,6 +132,6 @@ export class StoreSize {
     }
     if (freeBytes < 0 && allocatedBytes > maxBytes) return 0
     const stepBytes = Math.max(Math.min(MAX_STEP_BYTES, maxBytes * STEP_SHARE), freeBytes - headroomBytes)
-    return Math.floor(Math.max(0, Math.min(stepBytes, roomBytes + headroomBytes)))
+    return Math.floor(Math.max(0, Math.min(stepBytes, availableBytes + headroomBytes)))
   }
 }

@@ -22,7 +22,7 @@ export type {
   StoreStats,
 } from './store.ts'
 
-export { MAKE_ROOM_BYTES } from './store.ts'
+export { MAKE_SPACE_BYTES } from './store.ts'
 
 /**
  * Returns an empty store. `random` provides the secret key of the hash function and the samples for

@@ -7,7 +7,7 @@
 
 /**
  * The reserve: the share of the memory that stays free, so that entries can be moved. Higher: fewer
- * entries fit. Lower: entries are evicted because there is no room to move them.
+ * entries fit. Lower: entries are evicted because there is no space to move them.
  */
 export const RESERVE_SHARE = 1 / 64
 /**

@@ -78,7 +78,7 @@ import {
   type DropReason,
   type EntryInfo,
   type EvictionPolicy,
-  MAKE_ROOM_BYTES,
+  MAKE_SPACE_BYTES,
   type RandomKeyOutcome,
   type Rules,
   type SearchPass,
@@ -408,7 +408,7 @@ export class SlabStore implements Store {
   #expectGrowth(address: number, { growthBytes, start, end }: Delta, nowMs: number): void {
     this.#evictor.expect(address, Math.ceil(growthBytes / GRANULE_BYTES), nowMs)
     this.#revision++
-    this.#evictor.prepareExpected(nowMs, Math.min(end - start, MAKE_ROOM_BYTES) / GROWTH_BYTES_PER_STEP, address)
+    this.#evictor.prepareExpected(nowMs, Math.min(end - start, MAKE_SPACE_BYTES) / GROWTH_BYTES_PER_STEP, address)
   }
 
   /**
@@ -427,7 +427,7 @@ export class SlabStore implements Store {
 
   isOverdrawn(nowMs: number): boolean {
     const excessBytes = -this.#indexes.arena.spareGranules * GRANULE_BYTES
-    return excessBytes > Math.min(OVERDRAWN_BYTES, this.#maxMemoryBytes * OVERDRAWN_SHARE) && !this.hasRoom(nowMs)
+    return excessBytes > Math.min(OVERDRAWN_BYTES, this.#maxMemoryBytes * OVERDRAWN_SHARE) && !this.hasSpace(nowMs)
   }
 
   get ownSlots(): SlotSet {
@@ -462,7 +462,7 @@ export class SlabStore implements Store {
     return this.#evictor.freeGranules * GRANULE_BYTES - Math.floor(this.capacityBytes * RESERVE_SHARE)
   }
 
-  get roomBytes(): number {
+  get availableBytes(): number {
     return (
       this.#evictor.availableGranules * GRANULE_BYTES -
       Math.floor(this.capacityBytes * (RESERVE_SHARE + HEADROOM_SHARE))
@@ -471,7 +471,7 @@ export class SlabStore implements Store {
 
   get protectedShare(): number {
     const protectedBytes = Math.max(0, this.capacityBytes - this.#evictor.availableGranules * GRANULE_BYTES)
-    return protectedBytes / (protectedBytes + Math.max(0, this.roomBytes))
+    return protectedBytes / (protectedBytes + Math.max(0, this.availableBytes))
   }
 
   bytesFor(entry: Entry): number {
@@ -502,8 +502,8 @@ export class SlabStore implements Store {
     return this.#evictor.availableGranules < 0
   }
 
-  makeRoom(bytes: number, nowMs: number, maxSteps: number): boolean {
-    if (bytes < MAKE_ROOM_BYTES) return true
+  makeSpace(bytes: number, nowMs: number, maxSteps: number): boolean {
+    if (bytes < MAKE_SPACE_BYTES) return true
     this.#revision++
     this.#evictor.begin(nowMs, 0)
     const isDone = this.#evictor.prepare(this.#indexes.records.mostGranulesFor(bytes), maxSteps)
@@ -518,12 +518,12 @@ export class SlabStore implements Store {
     return evictor.fits(Math.ceil(bytes / GRANULE_BYTES)) && evictor.mayProvide(Math.ceil(moreBytes / GRANULE_BYTES))
   }
 
-  hasRoom(nowMs: number): boolean {
+  hasSpace(nowMs: number): boolean {
     this.#revision++
     this.#evictor.begin(nowMs, 0)
-    const hasRoom = this.#evictor.makeRoom(1) || this.#evictor.othersMayFree(1)
+    const hasSpace = this.#evictor.makeSpace(1) || this.#evictor.othersMayFree(1)
     this.#clearIfEmpty()
-    return hasRoom
+    return hasSpace
   }
 
   drop(key: Buffer, start: number, end: number, version: Version, evictedMs?: number): boolean {
@@ -715,13 +715,13 @@ export class SlabStore implements Store {
     this.#removeAll(this.#invisible.next(maxSteps))
     const hasTagRules = this.#applyTagRules(maxSteps)
     const more = this.#sweeper.sweep(nowMs, nowMs + this.#leadMs(), maxSteps, mayDrop)
-    const makesRoom = this.#evictor.shrink(nowMs, maxSteps) || this.#evictor.prepareExpected(nowMs, maxSteps)
+    const makesSpace = this.#evictor.shrink(nowMs, maxSteps) || this.#evictor.prepareExpected(nowMs, maxSteps)
     const { search } = this.#indexes
     search.dropUnused(nowMs)
     search.trim()
     const builds = search.build(maxSteps)
     if (hadEntries) this.#clearIfEmpty()
-    return more || builds || makesRoom || hasTagRules || this.hasHiddenEntries
+    return more || builds || makesSpace || hasTagRules || this.hasHiddenEntries
   }
 
   clear(): void {
@@ -843,7 +843,7 @@ export class SlabStore implements Store {
   #insert(entry: Entry, slot: number, hash: number, writer: number, mark: number): boolean {
     const { arena, records } = this.#indexes
     const granules = records.granulesFor(entry)
-    if (!this.#evictor.makeRoom(granules)) return false
+    if (!this.#evictor.makeSpace(granules)) return false
     this.#evictor.pinned = this.#evictor.allocate(granules)
     if (this.#evictor.pinned === 0) return false
     const isReserved = this.#indexes.reserve(slot, hash, this.#evictor.allocate)
@@ -967,7 +967,7 @@ export class SlabStore implements Store {
     // kept free, so that keys can be deleted even from a full store.
     if (!entry.tombstone) {
       const isLarger = entry.valueEnd - entry.valueStart > records.valueLength(evictor.pinned) || entry.tagsLength > 0
-      if (!(isLarger ? evictor.makeRoom(granules, oldGranules) : evictor.makeRoomInReserve(granules - oldGranules)))
+      if (!(isLarger ? evictor.makeSpace(granules, oldGranules) : evictor.makeSpaceInReserve(granules - oldGranules)))
         return 0
     }
     const old = evictor.pinned
@@ -991,7 +991,7 @@ export class SlabStore implements Store {
       (granules <= oldGranules ? Math.max(limitGranules, arena.takenGranules) : limitGranules) + oldGranules
     let block: number
     if (granules <= oldGranules) block = arena.allocate(granules) || old
-    else block = evictor.makeRoom(granules) ? evictor.allocate(granules) : 0
+    else block = evictor.makeSpace(granules) ? evictor.allocate(granules) : 0
     arena.limitGranules = limitGranules
     return block
   }

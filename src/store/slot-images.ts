@@ -82,7 +82,7 @@ export class SlotImages {
   }
 
   /** Fails images until `bytes` more fit, beginning with the one that was read least recently. */
-  makeRoom(bytes: number): void {
+  makeSpace(bytes: number): void {
     while (this.isAnyOpen && this.#open.reduce((sum, image) => sum + image.bytes, bytes) > this.limitBytes)
       this.#open.reduce((oldest, image) => (image.readMs < oldest.readMs ? image : oldest)).fail('memory')
   }
@@ -199,7 +199,7 @@ export class SlotImage {
     if (entry.bytes < IMAGE_PAGE_BYTES) {
       encodeEntry(this.#writer, entry)
       if (this.#writer.length >= IMAGE_PAGE_BYTES) this.#endPage()
-    } else if (this.#hasRoom(entry.bytes)) {
+    } else if (this.#hasSpace(entry.bytes)) {
       const writer = new ByteWriter(entry.bytes + ENCODING_BYTES)
       encodeEntry(writer, entry)
       this.#add(writer.view())
@@ -207,12 +207,12 @@ export class SlotImage {
   }
 
   #endPage(): void {
-    if (this.#hasRoom(this.#writer.length)) this.#add(Buffer.from(this.#writer.view()))
+    if (this.#hasSpace(this.#writer.length)) this.#add(Buffer.from(this.#writer.view()))
     this.#writer.reset()
   }
 
-  #hasRoom(bytes: number): boolean {
-    if (this.failure === null) this.#indexes.images.makeRoom(bytes)
+  #hasSpace(bytes: number): boolean {
+    if (this.failure === null) this.#indexes.images.makeSpace(bytes)
     garbage.report(bytes)
     return this.failure === null
   }

@@ -60,10 +60,10 @@ export type { EvictionPolicy }
 
 /**
  * Before storing an entry of this size or more, the caller should free memory for it in steps with
- * `Store.makeRoom`. A smaller entry needs no such preparation, because storing it evicts at most a
+ * `Store.makeSpace`. A smaller entry needs no such preparation, because storing it evicts at most a
  * few hundred others.
  */
-export const MAKE_ROOM_BYTES: number = 32 * 1024
+export const MAKE_SPACE_BYTES: number = 32 * 1024
 
 export interface StoreOptions {
   /** Limit for all entries and indexes, in bytes. Eviction keeps the store below it. */
@@ -284,13 +284,13 @@ export interface Store {
    * returns false if there is more to do. Any work that is left when `apply` is called is done
    * there without a pause.
    */
-  makeRoom(bytes: number, nowMs: number, maxSteps: number): boolean
+  makeSpace(bytes: number, nowMs: number, maxSteps: number): boolean
 
   /**
    * Whether one more small entry can be stored. The check evicts entries to make space, if the
    * policy allows that.
    */
-  hasRoom(nowMs: number): boolean
+  hasSpace(nowMs: number): boolean
 
   /**
    * Returns false if an entry that grows by `moreBytes` to a size of `bytes` would be refused.
@@ -330,9 +330,9 @@ export interface Store {
    * is kept free for replicated writes (`headroomBytes`) is not included. Expired and invalidated
    * entries count as used memory until they are removed. The number may be negative. O(1).
    */
-  readonly roomBytes: number
+  readonly availableBytes: number
 
-  /** The share of the memory that eviction cannot free. It is 1 if no `roomBytes` are left. */
+  /** The share of the memory that eviction cannot free. It is 1 if no `availableBytes` are left. */
   readonly protectedShare: number
 
   /**

@@ -102,7 +102,7 @@ test('a stream that may not grow for new entries can still be read', () => {
   for (let i = 0; i < 100; i++) consume(stored)
 })
 
-test('a read delivers as many entries as have room, and a replica delivers the same', () => {
+test('a read delivers as many entries as have space, and a replica delivers the same', () => {
   const [stored, replica] = [streamOf(2000), new StoredCollection()]
   const copy = Buffer.from(stored.value as Buffer)
   stored.runner.collection.mayGrow = () => false
@@ -128,7 +128,7 @@ test('one command delivers at most 5,000 entries', () => {
   assert.equal(stored.runner.count, 5000)
 })
 
-test('a read without room for its reply changes nothing', () => {
+test('a read without space for its reply changes nothing', () => {
   const stored = streamOf(2000)
   const before = Buffer.from(stored.value as Buffer)
   stored.runner.mayReturn = () => false

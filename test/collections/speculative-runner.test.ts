@@ -109,7 +109,7 @@ test('a speculative execution ends with the command that empties the collection,
 
 test('in a full store, only a command that needs a larger value fails', () => {
   const commands = ['short', 'x'.repeat(50_000)].map((element) => commandOf(ListCommand.PushRight, element))
-  // A new list has no room to grow.
+  // A new list has no space to grow.
   const grown = new CommandRunner()
   const push = commands[0] as Buffer
   grown.run(push, 0, push.length, listOf(5000))

@@ -234,7 +234,7 @@ function frame(write: (frames: FrameWriter) => void): Sample {
 }
 
 function ack(fields: Partial<StreamAck>): Sample {
-  const memory = { freeBytes: 4, roomBytes: 5, snapshotBytes: 6, previousEpochMs: MS, isOverLimit: !fields.status }
+  const memory = { freeBytes: 4, availableBytes: 5, snapshotBytes: 6, previousEpochMs: MS, isOverLimit: !fields.status }
   return sample(
     (out) => out.raw(encodeAck({ epoch: 1, sequence: 2, sentMs: 3, status: null, memory, ...fields })),
     decodeAck,

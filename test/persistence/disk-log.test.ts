@@ -237,7 +237,7 @@ test('after a full disk, a snapshot has what was not written', async () => {
   assert.is(after.versionOf('b'), 2)
 })
 
-test('a volume that is full of outdated changes gets room for a snapshot', async () => {
+test('a volume that is full of outdated changes gets space for a snapshot', async () => {
   const clock = new FakeClock()
   const process = await Process.start(clock, new FakeDisk(clock))
   process.disk.capacityBytes = 10_000_000

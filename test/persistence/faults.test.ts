@@ -180,7 +180,7 @@ test('a store writes a half-written batch again without a snapshot, and marks it
   assert.equal([process.log.admission, process.log.stats().snapshotsTotal], ['accept', 1])
 })
 
-test('a store does not delete its outdated files to make room for a snapshot', async () => {
+test('a store does not delete its outdated files to make space for a snapshot', async () => {
   const process = await start(undefined, 'everysec', true)
   for (let ms = 1; ms <= 10; ms++) process.write('a', 'x'.repeat(100_000), ms)
   process.disk.fault = (_, call) => (call.startsWith('sync') ? EIO : 0)
@@ -200,7 +200,7 @@ test('a store replaces its log before overwritten values fill a small volume', a
   }
 })
 
-test('the partial snapshot of an earlier process does not take the room for the next one', async () => {
+test('the partial snapshot of an earlier process does not take the space for the next one', async () => {
   const clock = new FakeClock()
   const disk = new FakeDisk(clock, await usedFiles())
   disk.files.set('snapshot.part', { bytes: Buffer.alloc(4_000_000), syncedBytes: 0 })
@@ -210,7 +210,7 @@ test('the partial snapshot of an earlier process does not take the room for the 
   assert.equal([log.admission, log.stats().snapshotsTotal, log.stats().failuresTotal], ['accept', 1, 0])
 })
 
-test('a store begins a snapshot while a volume of less than three times its data has room for it', async () => {
+test('a store begins a snapshot while a volume of less than three times its data has space for it', async () => {
   const process = await start(undefined, 'everysec', true)
   process.disk.capacityBytes = 11_000_000
   for (let ms = 1; ms <= 200; ms++) {
@@ -221,7 +221,7 @@ test('a store begins a snapshot while a volume of less than three times its data
 })
 
 for (const role of ['primary', 'replica']) {
-  test(`the log of a store's ${role} does not take the room of a slow snapshot`, async () => {
+  test(`the log of a store's ${role} does not take the space of a slow snapshot`, async () => {
     const process = await start(undefined, 'everysec', true)
     const { clock, disk, log, store } = process
     if (role === 'replica') store.ownSlots = new SlotSet()

@@ -87,7 +87,7 @@ test('a store that may evict never exceeds its limit, and counts what it has lef
   }
 })
 
-test('entries that were deleted before the stop need no room', async () => {
+test('entries that were deleted before the stop need no space', async () => {
   const clock = new FakeClock()
   const before = await Process.start(clock, new FakeDisk(clock), 'no', storeOf(64 * MIB, 'noeviction'))
   clock.advance(1000)
@@ -98,7 +98,7 @@ test('entries that were deleted before the stop need no room', async () => {
   assert.is((after as Process).store.stats().entries, 100)
 })
 
-test('collections whose expiry was extended are loaded, also if expired entries have to make room', async () => {
+test('collections whose expiry was extended are loaded, also if expired entries have to make space', async () => {
   const clock = new FakeClock()
   const before = await Process.start(clock, new FakeDisk(clock), 'no', storeOf(8 * MIB, 'noeviction'))
   const write = (entry: Entry, lifeMs: number, delta?: Delta): void => {

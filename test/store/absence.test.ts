@@ -11,7 +11,7 @@ const START_MS = 1_700_000_000_000
 const MS = START_MS + 5000
 const KEY = Buffer.from('cart:1')
 
-/** With room for eight removed keys. */
+/** With space for eight removed keys. */
 function empty(reservedBytes = 0) {
   const store = createStore(
     { maxMemoryBytes: 2 ** 22, evictionPolicy: 'noeviction', tombstoneMs: 1000, reservedBytes },

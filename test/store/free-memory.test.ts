@@ -129,7 +129,7 @@ for (const policy of EVICTION_POLICIES) {
           const key = `large${randomBelow(random, 4)}`
           const most = Math.min((filled.lengths.get(key) ?? 0) + filled.usableBytes, maxBytes / 2)
           const bytes = Math.floor(most * (i % 4 === 3 ? 1 : random.next() ** 3))
-          if (random.next() < 0.5) while (!filled.store.makeRoom(bytes, NOW_MS, 64));
+          if (random.next() < 0.5) while (!filled.store.makeSpace(bytes, NOW_MS, 64));
           write(key, bytes)
         }
         filled.check()
@@ -144,7 +144,7 @@ test('free memory is joined in steps, between which the store can be used', () =
   while (filled.set(`k${count}`, count % 2 === 0 ? 300 : 700) === 'applied') count++
   for (let i = 0; i < count; i += 2) filled.drop(`k${i}`)
   let calls = 0
-  for (; !filled.store.makeRoom(2 * MIB, NOW_MS, 64); calls++) assert.is(filled.set(`new${calls}`, 500), 'applied')
+  for (; !filled.store.makeSpace(2 * MIB, NOW_MS, 64); calls++) assert.is(filled.set(`new${calls}`, 500), 'applied')
   assert.ok(calls > 100, `${calls} calls`)
   assert.is(filled.set('large', 2 * MIB - 5), 'applied')
   filled.check()
@@ -163,7 +163,7 @@ test('a smaller value releases the memory of a large one, also in a store above 
   }
 })
 
-test('entries that get an expiry leave a full store room for deletions', () => {
+test('entries that get an expiry leave a full store space for deletions', () => {
   const filled = new Filled(2 * MIB, 'noeviction')
   let count = 0
   while (filled.set(`k${count}`, 1) === 'applied') count++

@@ -588,9 +588,9 @@ function stepArbitrary(valueLengths: readonly number[]): fc.Arbitrary<Step> {
     }),
     step(
       3,
-      'makeRoom',
+      'makeSpace',
       fc.record({ length: fc.constantFrom(...valueLengths), steps: fc.integer({ min: 1, max: 40 }) }),
-      (trial, of) => trial.makeRoom(of.length, of.steps),
+      (trial, of) => trial.makeSpace(of.length, of.steps),
     ),
     step(4, 'get', key, (trial, of) => trial.get(of)),
     step(2, 'peek', key, (trial, of) => trial.peek(of)),

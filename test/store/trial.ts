@@ -104,12 +104,12 @@ export class Trial {
     this.#apply(next, entry)
   }
 
-  makeRoom(bytes: number, steps: number): void {
+  makeSpace(bytes: number, steps: number): void {
     this.#doing = { what: 'apply', key: '' }
     const before = this.#displaced
-    const isDone = this.store.makeRoom(bytes, this.now, steps)
+    const isDone = this.store.makeSpace(bytes, this.now, steps)
     this.#doing = null
-    if (isDone) assert.ok(this.store.makeRoom(bytes, this.now, steps), 'there is nothing more to do')
+    if (isDone) assert.ok(this.store.makeSpace(bytes, this.now, steps), 'there is nothing more to do')
     if (this.#options.evictionPolicy === 'noeviction') assert.is(this.#displaced, before)
     this.check()
   }
@@ -440,7 +440,7 @@ export class Trial {
     assert.ok(this.#options.tight, 'full, far below the limit')
     assert.is(this.#options.evictionPolicy, 'noeviction', 'full, though others could have been evicted')
     const smaller = old !== undefined && next.value.length <= old.value.length
-    assert.not.ok(smaller, 'a deletion, and a value that is not larger, always find room')
+    assert.not.ok(smaller, 'a deletion, and a value that is not larger, always find space')
     const expired = [...this.held.values()].some(
       (held) => !held.tombstone && !this.#isLive(held) && held.key !== next.key,
     )

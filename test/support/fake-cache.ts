@@ -71,7 +71,7 @@ export class FakeCache implements Cache {
     observe: () => () => {},
     confirm: (_slots, _since, _wanted, _timeoutMs, done) => done(0),
   }
-  readonly hasRoom = true
+  readonly hasSpace = true
   readonly nowMs = FAKE_MS
   readonly stampLeadMs = 0
   readonly held = new Map<string, Held>()

@@ -12,7 +12,7 @@ import { Entry, isCollection, ValueKind } from '../../model/entry.ts'
 import { EntryHandle } from '../../model/entry-handle.ts'
 import { EVENT_NEW_KEY, EventCode } from '../../model/key-event.ts'
 import { slotOf } from '../../model/slot.ts'
-import { MAKE_ROOM_BYTES } from '../../store/index.ts'
+import { MAKE_SPACE_BYTES } from '../../store/index.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import { IS_OPERATION, type OnOutcome, Op, type Operation, type OperationBatch, operationRow } from '../operation.ts'
@@ -146,12 +146,12 @@ export class BatchRunner {
   #setAll(batch: OperationBatch, nowMs: number): boolean {
     const { ownership, store } = this.#context
     const { count, slot, keyStart, valueEnd } = batch
-    if (!store.hasRoom(nowMs)) return false
+    if (!store.hasSpace(nowMs)) return false
     store.lookUpBatch(batch)
     for (let i = 0; i < count; i++) {
-      const isLarge = (valueEnd[i] as number) - (keyStart[i] as number) >= MAKE_ROOM_BYTES
+      const isLarge = (valueEnd[i] as number) - (keyStart[i] as number) >= MAKE_SPACE_BYTES
       if (isLarge || !ownership.isPrimary(slot[i] as number) || store.mayHaveLeases(slot[i] as number)) return false
-      if (!ownership.copiesHaveRoom(slot[i] as number) || this.#router.hasQueue(slot[i] as number)) return false
+      if (!ownership.copiesHaveSpace(slot[i] as number) || this.#router.hasQueue(slot[i] as number)) return false
     }
     return store.unit.run('undecided', () => {
       for (let i = 0; i < count; i++) {

@@ -10,7 +10,7 @@
  * would grow to its limit, and the replica would need a snapshot.
  */
 import { TimeSlice } from '../../lib/time-slice.ts'
-import { MAKE_ROOM_BYTES } from '../../store/index.ts'
+import { MAKE_SPACE_BYTES } from '../../store/index.ts'
 import type { Context } from '../context.ts'
 
 /** The number of eviction steps between two checks of the time slice. */
@@ -50,8 +50,8 @@ export class LargeWrites {
 
   /** Whether a write of this size may be executed now. If not, the caller must use `wait`. */
   mayBegin(slot: number, bytes: number): boolean {
-    if (bytes < MAKE_ROOM_BYTES) return true
-    return this.#waiting.length === 0 && !this.#context.ownership.hasCongestedReplica && this.#makeRoom(slot, bytes)
+    if (bytes < MAKE_SPACE_BYTES) return true
+    return this.#waiting.length === 0 && !this.#context.ownership.hasCongestedReplica && this.#makeSpace(slot, bytes)
   }
 
   /**
@@ -76,7 +76,7 @@ export class LargeWrites {
         clock.after(BACKLOG_CHECK_MS, this.#run)
         return
       }
-      if (!this.#makeRoom(first.slot, first.bytes) && clock.now() - this.#startedMs < MAX_WAIT_MS) continue
+      if (!this.#makeSpace(first.slot, first.bytes) && clock.now() - this.#startedMs < MAX_WAIT_MS) continue
       // The write is removed from the queue only after `begin`. If `begin` queues another write,
       // `wait` then sees a non-empty queue and does not start a second processing loop.
       first.begin()
@@ -86,11 +86,11 @@ export class LargeWrites {
     if (waiting.length > 0) clock.soon(this.#run)
   }
 
-  #makeRoom(slot: number, requestBytes: number): boolean {
+  #makeSpace(slot: number, requestBytes: number): boolean {
     const { hybrid, limits, ownership, store } = this.#context
     const bytes = Math.min(requestBytes, limits.maxKeyBytes + limits.maxValueBytes)
     // First evict entries until the replicas have memory for the write. Those evictions remove the
     // entries on this member too, so less may remain to be evicted for this member's own store.
-    return ownership.makeRoomInCopies(slot, bytes, STEPS) && store.makeRoom(bytes, hybrid.physicalMs(), STEPS)
+    return ownership.makeSpaceInCopies(slot, bytes, STEPS) && store.makeSpace(bytes, hybrid.physicalMs(), STEPS)
   }
 }

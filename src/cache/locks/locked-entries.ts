@@ -31,7 +31,7 @@ const ENTRY_OVERHEAD_BYTES = 64
 
 export class LockedEntries
   implements
-    Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'isOverdrawn' | 'unit' | 'rules' | 'tagRules' | 'missing'>,
+    Pick<Store, 'get' | 'peek' | 'describe' | 'hasSpace' | 'isOverdrawn' | 'unit' | 'rules' | 'tagRules' | 'missing'>,
     Writes
 {
   readonly commands: RemoteCommands = new RemoteCommands()
@@ -196,11 +196,11 @@ export class LockedEntries
   }
 
   /** Memory checks always pass here. `needsMissingMemory` decides once all writes are known. */
-  hasRoom(): boolean {
+  hasSpace(): boolean {
     return true
   }
 
-  copiesHaveRoom(): boolean {
+  copiesHaveSpace(): boolean {
     return true
   }
 

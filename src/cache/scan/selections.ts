@@ -44,7 +44,7 @@ export class Selections {
   of(query: PartQuery, scope: Scope): Selection | null {
     const id = idOf(query, scope)
     let selection = this.#kept.get(id)
-    if (selection === undefined && !this.#makeRoom()) return null
+    if (selection === undefined && !this.#makeSpace()) return null
     if (selection === undefined || !selection.covers(query.after))
       selection = new Selection(this.#context, query, scope)
     selection.usedMs = this.#context.clock.now()
@@ -58,7 +58,7 @@ export class Selections {
   }
 
   /** A running pass is never dropped for another one, because then none of them might finish. */
-  #makeRoom(): boolean {
+  #makeSpace(): boolean {
     if (this.#kept.size < MAX_SELECTIONS) return true
     const [oldest] = [...this.#kept].filter(([, one]) => one.isComplete).sort(([, a], [, b]) => a.usedMs - b.usedMs)
     return oldest !== undefined && this.#kept.delete(oldest[0])

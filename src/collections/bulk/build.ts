@@ -47,7 +47,7 @@ export function buildCollection(kind: CollectionKind, encoded: Buffer): BuiltCol
   const order = isScored || kind === ValueKind.Stream ? sortedPositions(encoded, isScored) : null
   work.reserve(encoded.length * Cost.sentByte)
   try {
-    if (collection.hasRoom(count, encoded.length)) {
+    if (collection.hasSpace(count, encoded.length)) {
       for (let i = 0, at = 0; i < count; i++) {
         const start = order?.[i] ?? at
         at = items.itemEnd(encoded, start)

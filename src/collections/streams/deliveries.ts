@@ -7,7 +7,7 @@ import type { ErrorCode } from '../../model/errors.ts'
 import { EventCode } from '../../model/key-event.ts'
 import { Cost, work } from '../../model/work.ts'
 import { type Call, MAX_RESULT_BYTES, STRING_FRAME_BYTES } from '../call.ts'
-import { NoRoomError } from '../collection.ts'
+import { NoSpaceError } from '../collection.ts'
 import { StringReader, writeString } from '../item-encoding.ts'
 import { bytesForName, type Consumer, type Group, Groups, PENDING_BYTES, type Pending } from './groups.ts'
 import type { Stream } from './stream.ts'
@@ -102,7 +102,7 @@ export class Deliveries {
 
   /**
    * Applies the collected changes and saves the group. Returns an error code, without any change,
-   * if the reply would be too long. Throws `NoRoomError`.
+   * if the reply would be too long. Throws `NoSpaceError`.
    */
   apply(): ErrorCode | null {
     const [call, groups, group, reader] = [this.#call, this.#groups, this.#group, this.#reader]
@@ -148,7 +148,7 @@ export class Deliveries {
     }
     const bytes = added * PENDING_BYTES
     if (this.#group.pending + added > FEW_PENDING && this.#call.needsDrainReserve(bytes))
-      throw NoRoomError.IN_COLLECTION
+      throw NoSpaceError.IN_COLLECTION
     this.#call.collection.edit(items, bytes + (reader?.found === null ? bytesForName(reader.name) : 0))
   }
 }

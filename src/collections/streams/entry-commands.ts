@@ -162,7 +162,10 @@ function add(call: Call): ErrorCode | null {
   const isKept = trimmed === removed
   let bytes = (isKept ? mostBytesOf(fields.length) : 0) + (collection.length === 0 ? HEAD_BYTES : 0)
   let plainBytes = stream.plainBytes + (isKept ? plainBytesOf(fields) : 0)
-  if (removed > 0 && (plainBytes > MAX_PLAIN_BYTES || call.needsDrainReserve(bytes) || !collection.hasRoom(1, bytes))) {
+  if (
+    removed > 0 &&
+    (plainBytes > MAX_PLAIN_BYTES || call.needsDrainReserve(bytes) || !collection.hasSpace(1, bytes))
+  ) {
     const freed = stream.sizeOfFirst(removed)
     bytes -= freed.bytes
     plainBytes -= freed.plainBytes

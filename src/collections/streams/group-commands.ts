@@ -13,7 +13,7 @@ import type { ErrorCode } from '../../model/errors.ts'
 import { ValueKind } from '../../model/item.ts'
 import { EventCode } from '../../model/key-event.ts'
 import { type Call, type CollectionCommand, MAX_RESULT_BYTES, readRow, writeRow } from '../call.ts'
-import { NoRoomError } from '../collection.ts'
+import { NoSpaceError } from '../collection.ts'
 import { writeString } from '../item-encoding.ts'
 import { Deliveries } from './deliveries.ts'
 import { addNumbers, chargeIds, idFrom, refuse, StreamRefusal } from './entry-commands.ts'
@@ -223,7 +223,7 @@ function read(call: Call, group: Group, nowMs: number): ErrorCode | null {
     try {
       return deliver(call, { ...group }, nowMs, name, limit, isAcknowledged)
     } catch (error) {
-      if (!(error instanceof NoRoomError) || limit <= 1) throw error
+      if (!(error instanceof NoSpaceError) || limit <= 1) throw error
     }
     limit >>= 1
     stream.open(collection.open(collection.buffer, collection.start, collection.end))

@@ -105,10 +105,10 @@ export class MultiQueue {
   }
 
   /** Queues a command with a copy of its arguments. Throws `ReplyError` if it is over a limit. */
-  add(command: ResolvedCommand, args: Arguments, cache: Pick<Cache, 'cluster' | 'hasRoom'>): void {
+  add(command: ResolvedCommand, args: Arguments, cache: Pick<Cache, 'cluster' | 'hasSpace'>): void {
     // Refuse a write for lack of memory only if this member is the whole cluster. Otherwise the key
     // may belong to another member, whose memory is checked at EXEC.
-    if (command.row.flags.includes('denyoom') && cache.cluster.alone && !cache.hasRoom) {
+    if (command.row.flags.includes('denyoom') && cache.cluster.alone && !cache.hasSpace) {
       throw new ReplyError(failureText('OUT_OF_MEMORY', Op.Get))
     }
     const { kind } = command.action

@@ -111,7 +111,7 @@ export class ScriptCache {
   }
 
   /** Whether SCRIPT LOAD has memory for this script, or has already stored it. */
-  hasRoom(body: Buffer): boolean {
+  hasSpace(body: Buffer): boolean {
     return (
       this.#loadedBytes + sizeOf(body) <= this.#maxBytes * LOADED_SHARE ||
       this.#scripts.get(hash('sha1', body))?.loaded === true
@@ -151,7 +151,7 @@ export class ScriptCache {
     const type = bytes[0]
     const body = bytes.subarray(1)
     if (type === LOAD || type === KEEP) {
-      this.#add(body, type === LOAD && this.hasRoom(body))
+      this.#add(body, type === LOAD && this.hasSpace(body))
     } else if (type === WANTED) {
       const stored = this.#scripts.get(body.toString('latin1'))
       if (stored !== undefined)
@@ -183,7 +183,7 @@ export class ScriptCache {
     this.#isCopying = true
     const flushes = this.#flushes
     const add = (body: Buffer): boolean => {
-      if (flushes === this.#flushes && this.hasRoom(body)) this.#add(body, true)
+      if (flushes === this.#flushes && this.hasSpace(body)) this.#add(body, true)
       return true
     }
     const shas = this.#loaded().map(({ sha }) => sha)

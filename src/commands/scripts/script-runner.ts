@@ -216,7 +216,7 @@ export class ScriptRunner implements Scripts {
   load(body: Buffer, session: Session, done: (sha: string) => void): void {
     const { scripts } = this.#options
     const { sha } = this.#compiled(body, session)
-    if (!scripts.hasRoom(body)) {
+    if (!scripts.hasSpace(body)) {
       if (scripts.refusals++ === 0)
         this.#options.logger.warn({ scripts: scripts.count }, 'refusing SCRIPT LOAD: the memory for scripts is full')
       throw new ReplyError('ERR there is no room for a further script: SCRIPT FLUSH removes all')
@@ -666,7 +666,7 @@ function refusalOf({ flags }: Script, { server, cache }: Session, isReadCommand:
   if (server.cluster && flags.has('no-cluster')) return "ERR Can not run script on cluster, 'no-cluster' flag is set."
   if (flags.has('no-writes')) return null
   if (isReadCommand) return 'ERR Can not execute a script with write flag using *_ro command.'
-  if (!flags.has('allow-oom') && cache.cluster.alone && !cache.hasRoom)
+  if (!flags.has('allow-oom') && cache.cluster.alone && !cache.hasSpace)
     return "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'"
   return null
 }

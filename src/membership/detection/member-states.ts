@@ -38,7 +38,7 @@ export class MemberStates {
     const { list, logger } = this.#context
     const known = list.get(record.name)
     if (known === undefined) {
-      if (list.makeRoom()) this.#adopt(record, undefined)
+      if (list.makeSpace()) this.#adopt(record, undefined)
       else logger.warn({ member: record.name }, 'member ignored: the member list is full')
       return
     }

@@ -52,7 +52,7 @@ export class MemberList {
    * Ensures that another member can be added. If the list is full, removes a member that is dead or
    * has left, in O(n). Returns false if the list is full and all its members are live.
    */
-  makeRoom(): boolean {
+  makeSpace(): boolean {
     if (this.#records.size < MAX_OTHERS) return true
     for (const record of this.#records.values()) {
       if (isLive(record)) continue

@@ -57,7 +57,7 @@ export function concernsOf({ members, refusedWrites, nodeRisks }: ConcernInput):
   }
   const volume = fullest(members, (member) => member.volume?.usedShare ?? 0)
   if (volume !== undefined) {
-    const text = 'Expand the volume. It needs room for the log and the next snapshot.'
+    const text = 'Expand the volume. It needs space for the log and the next snapshot.'
     add('warn', `The volume of ${volume.names} is ${percent(volume.share)} full.`, text)
   }
   return [...concerns, ...nodeRisks.slice(0, 1).map(nodeConcern)]

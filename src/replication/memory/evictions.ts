@@ -54,8 +54,8 @@ export class Evictions {
    */
   admit(entry: Entry, slot: number, replicas: readonly ReplicationSender[]): boolean {
     const { hybrid, store } = this.#context
-    const roomBytes = this.roomBytes(replicas)
-    let leastBytes = roomBytes
+    const availableBytes = this.availableBytes(replicas)
+    let leastBytes = availableBytes
     for (let i = 0; i < replicas.length; i++)
       leastBytes = Math.min(leastBytes, (replicas[i] as ReplicationSender).freeBytes)
     if (entry.bytes + MAX_OVERHEAD_BYTES <= leastBytes || entry.tombstone) return true
@@ -64,7 +64,7 @@ export class Evictions {
     // expiry time to the entry, but the store takes those bytes from its reserve of free memory.
     if (replaced !== null && entry.bytes <= replaced.bytes) return true
     const bytes = store.bytesFor(entry) - (replaced === null ? 0 : store.bytesFor(replaced))
-    if (bytes > roomBytes && store.unit.admission !== 'admitted') return false
+    if (bytes > availableBytes && store.unit.admission !== 'admitted') return false
     for (const replica of replicas) {
       for (let left = bytes; left > 0 && replica.freeBytes < bytes; ) {
         const evictedBytes = store.evict(replica.slots, hybrid.physicalMs(), entry)
@@ -84,7 +84,7 @@ export class Evictions {
    */
   prepare(bytes: number, replicas: readonly ReplicationSender[], steps: number): boolean {
     const { hybrid, store } = this.#context
-    if (bytes > this.roomBytes(replicas)) return true
+    if (bytes > this.availableBytes(replicas)) return true
     let left = steps
     for (const replica of replicas) {
       // A replica that is over its memory limit has negative `freeBytes`. If it is over the limit
@@ -101,10 +101,10 @@ export class Evictions {
    * evicted. That is the minimum over this member and the given replicas. Returns `Infinity` if
    * there are no replicas.
    */
-  roomBytes(replicas: readonly ReplicationSender[]): number {
+  availableBytes(replicas: readonly ReplicationSender[]): number {
     if (replicas.length === 0) return Number.POSITIVE_INFINITY
-    let least = this.#context.store.roomBytes
-    for (let i = 0; i < replicas.length; i++) least = Math.min(least, (replicas[i] as ReplicationSender).roomBytes)
+    let least = this.#context.store.availableBytes
+    for (let i = 0; i < replicas.length; i++) least = Math.min(least, (replicas[i] as ReplicationSender).availableBytes)
     return least
   }
 

@@ -87,14 +87,14 @@ export class MemoryPressure {
    * acknowledgement. O(1).
    */
   get report(): MemoryReport {
-    const { epochs, freeBytes, headroomBytes, isOverLimit, roomBytes } = this.#context.store
+    const { epochs, freeBytes, headroomBytes, isOverLimit, availableBytes } = this.#context.store
     // The bytes that evictions could still free. They are subtracted below from the amount by which
     // a snapshot may exceed the memory limit, because a snapshot should wait for evictions instead
     // of exceeding the limit.
-    const evictableBytes = roomBytes + headroomBytes - freeBytes
+    const evictableBytes = availableBytes + headroomBytes - freeBytes
     return {
       freeBytes: this.#freeBytes,
-      roomBytes,
+      availableBytes,
       snapshotBytes: this.#freeBytes + Math.max(0, this.#excessBytes - evictableBytes),
       isOverLimit,
       previousEpochMs: epochs.previousMs,
@@ -125,20 +125,20 @@ export class MemoryPressure {
    */
   admitsSnapshot(slot: number): boolean {
     const { self, store, table, view } = this.#context
-    const { headroomBytes, roomBytes, yieldingBytes } = store
+    const { headroomBytes, availableBytes, yieldingBytes } = store
     if (this.#isStandIn(slot)) {
       // This member replicates the slot only in place of an absent member. It accepts the snapshot
       // only as long as the memory reserved for incoming writes (the headroom) stays free.
       // Otherwise the next write would need that memory, and the copy would be emptied again.
-      const hasRoom = roomBytes - yieldingBytes >= headroomBytes
-      if (hasRoom && !this.isPostponed(slot)) {
+      const hasSpace = availableBytes - yieldingBytes >= headroomBytes
+      if (hasSpace && !this.isPostponed(slot)) {
         this.#filled.add(slot)
         return true
       }
       this.#noteRefusal()
       // The snapshots of the other slots that this member replicates in place of an absent member
       // would not fit either, so all of them are declined.
-      this.#streams.of(slot)?.decline(hasRoom ? this.#optional : this.#yielding)
+      this.#streams.of(slot)?.decline(hasSpace ? this.#optional : this.#yielding)
       return false
     }
     // A copy from a leaving primary becomes a stand-in copy when that member has returned.
@@ -146,7 +146,7 @@ export class MemoryPressure {
     // The snapshot is accepted if memory can be found for it. That includes the memory of all
     // evictable entries and of copies that are about to be deleted, and a small allowance above the
     // memory limit.
-    if (roomBytes + headroomBytes + this.#obsoleteBytes + this.#excessBytes > 0) return true
+    if (availableBytes + headroomBytes + this.#obsoleteBytes + this.#excessBytes > 0) return true
     if (view().isLeaving(table.knownTerm(slot).name) && this.#displaceReplicas()) return true
     this.giveUp(slot)
     return false
@@ -178,7 +178,7 @@ export class MemoryPressure {
     this.#streams.old.tick()
     const { store } = this.#context
     if (hasChanged || store.yieldingBytes + this.#obsoleteBytes > 0) this.#measure()
-    if (store.freeBytes <= 0 || store.roomBytes < store.yieldingBytes) this.#roundLater()
+    if (store.freeBytes <= 0 || store.availableBytes < store.yieldingBytes) this.#roundLater()
   }
 
   close(): void {
@@ -232,7 +232,7 @@ export class MemoryPressure {
    */
   #yield(): boolean {
     const { store, table } = this.#context
-    const isShort = (): boolean => store.roomBytes < store.yieldingBytes
+    const isShort = (): boolean => store.availableBytes < store.yieldingBytes
     if (!isShort() || store.yieldingBytes === 0) return false
     const filled = table.inSyncSet().addAll(this.#filled).retainAll(this.#yielding)
     this.#giveUpWhile(isShort, this.#standIns(filled.size > 0 ? filled : this.#yielding), filled.size > 0)

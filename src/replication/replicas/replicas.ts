@@ -107,9 +107,9 @@ export class Replicas {
       if (!sender.incompleteSlots.has(slot) || !sender.isReachable) return true
       let bytes = 0
       for (const [name, size] of sizes) if (!sender.largeValues.of(slot).has(name)) bytes += size
-      if (bytes === 0) return !mayUseOthers || sender.hasRoomFor(0)
+      if (bytes === 0) return !mayUseOthers || sender.hasSpaceFor(0)
       // The replica may be about to report that it is in sync, as after a planned transfer.
-      return sender.hasReadStateFrame(slot) && sender.hasRoomFor(bytes)
+      return sender.hasReadStateFrame(slot) && sender.hasSpaceFor(bytes)
     })
   }
 

@@ -97,7 +97,7 @@ export class Snapshots {
     // Limit the bytes in flight as well as the parts. A part has at least one entry, so two parts
     // with values of the maximum size would overflow the backlog.
     if (this.#bytesInFlight >= CONGESTED_BYTES) return
-    if (!this.#sender.hasRoomFor(0)) {
+    if (!this.#sender.hasSpaceFor(0)) {
       this.#continueLater()
       return
     }
@@ -115,7 +115,7 @@ export class Snapshots {
     this.#sender.onAllAcknowledged(() => {
       this.#partsInFlight--
       this.#bytesInFlight -= bytes
-      // Writes that wait for room in the stream get their turn between two large values.
+      // Writes that wait for space in the stream get their turn between two large values.
       if (bytes >= CONGESTED_BYTES) this.#continueLater()
       else this.#continueSoon()
     })
@@ -135,7 +135,7 @@ export class Snapshots {
     // Backpressure: the snapshot waits while the replica has no memory for it. But if evictions
     // cannot free any memory on the replica, the wait would never end. In that case, one part of
     // the snapshot is sent anyway, so that the replica can decline the snapshot.
-    if (sender.memory.snapshotBytes <= 0 && (sender.memory.roomBytes > 0 || this.#partsInFlight > 0)) return false
+    if (sender.memory.snapshotBytes <= 0 && (sender.memory.availableBytes > 0 || this.#partsInFlight > 0)) return false
     let [entries, bytes, reads] = [0, 0, 0]
     const isFull = (): boolean =>
       entries >= MAX_SNAPSHOT_ENTRIES ||

@@ -445,7 +445,7 @@ export function encodeAck(ack: StreamAck): Buffer {
   elsewhere?.encode(writer)
   refused?.encode(writer)
   declined?.encode(writer)
-  writer.f64(memory.freeBytes).f64(memory.roomBytes).f64(memory.snapshotBytes).u48(memory.previousEpochMs)
+  writer.f64(memory.freeBytes).f64(memory.availableBytes).f64(memory.snapshotBytes).u48(memory.previousEpochMs)
   return writer.u32(evictBytes).block(reads).toBuffer()
 }
 
@@ -467,7 +467,7 @@ export function decodeAck(reader: ByteReader): Required<StreamAck> {
     wantsHeartbeat: (parts & WANTS_HEARTBEAT) !== 0,
     memory: {
       freeBytes: reader.f64(),
-      roomBytes: reader.f64(),
+      availableBytes: reader.f64(),
       snapshotBytes: reader.f64(),
       previousEpochMs: reader.u48(),
       isOverLimit: (parts & OVER_LIMIT) !== 0,

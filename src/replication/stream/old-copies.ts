@@ -115,7 +115,7 @@ export class OldCopies {
     }
   }
 
-  /** Gives up the old copies for which the memory or the disk has no more room. */
+  /** Gives up the old copies for which the memory or the disk has no more space. */
   tick(): void {
     const { logger, store } = this.#context
     this.yieldMemory()

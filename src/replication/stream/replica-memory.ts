@@ -13,8 +13,8 @@
 export interface MemoryReport {
   /** The bytes that can be added without an eviction. */
   readonly freeBytes: number
-  /** The bytes that can be added if all evictable entries are evicted. See `Store.roomBytes`. */
-  readonly roomBytes: number
+  /** The bytes that can be added if all evictable entries are evicted. See `Store.availableBytes`. */
+  readonly availableBytes: number
   /** The number of bytes of snapshot data that the replica can still accept. */
   readonly snapshotBytes: number
   /** Whether the replica's store exceeds its memory limit. See `Store.isOverLimit`. */
@@ -39,7 +39,7 @@ export interface Growth {
 
 export const UNLIMITED: MemoryReport = {
   freeBytes: Number.POSITIVE_INFINITY,
-  roomBytes: Number.POSITIVE_INFINITY,
+  availableBytes: Number.POSITIVE_INFINITY,
   snapshotBytes: Number.POSITIVE_INFINITY,
   isOverLimit: false,
   previousEpochMs: 0,
@@ -55,8 +55,8 @@ export class ReplicaMemory {
     return this.#report.freeBytes - (this.#bytes - this.#acknowledged.bytes)
   }
 
-  get roomBytes(): number {
-    return this.#report.roomBytes - (this.#protectedBytes - this.#acknowledged.protectedBytes)
+  get availableBytes(): number {
+    return this.#report.availableBytes - (this.#protectedBytes - this.#acknowledged.protectedBytes)
   }
 
   get snapshotBytes(): number {

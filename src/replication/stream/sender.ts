@@ -297,8 +297,8 @@ export class ReplicationSender {
     return this.isSilent ? Number.POSITIVE_INFINITY : this.memory.freeBytes
   }
 
-  get roomBytes(): number {
-    return this.isSilent ? Number.POSITIVE_INFINITY : this.memory.roomBytes
+  get availableBytes(): number {
+    return this.isSilent ? Number.POSITIVE_INFINITY : this.memory.availableBytes
   }
 
   /** Whether the replica exceeds its memory limit while it receives writes from this member. */
@@ -421,7 +421,7 @@ export class ReplicationSender {
    * Whether to send a write as a delta. A replica that is not in sync may lack the previous
    * version, so the first write of each key is sent whole. A large value that does not fit into the
    * backlog is left to a later write or the snapshot, and the replica refuses the delta. Writes
-   * that need this replica avoid that with `hasRoomFor`.
+   * that need this replica avoid that with `hasSpaceFor`.
    */
   sendsDelta(entry: Entry, slot: number): boolean {
     if (this.#states[slot] === ReplicaState.InSync) return true
@@ -438,7 +438,7 @@ export class ReplicationSender {
    * Whether whole values of this total size may be added now. If the result is true for 0, any one
    * collection fits. The backlog keeps one window free for the writes that follow.
    */
-  hasRoomFor(bytes: number): boolean {
+  hasSpaceFor(bytes: number): boolean {
     return this.backlogBytes <= Math.min(STREAM_WINDOW_BYTES, MAX_BACKLOG_BYTES - STREAM_WINDOW_BYTES - bytes)
   }
 

@@ -19,7 +19,7 @@ export function registerPersistenceMetrics(metrics: Metrics, persistence: Persis
   counter('snapshots_total', 'Snapshots written.', ({ snapshotsTotal }) => snapshotsTotal)
   counter(
     'failures_total',
-    'How often the disk failed, was too slow, or had no room for a snapshot.',
+    'How often the disk failed, was too slow, or had no space for a snapshot.',
     ({ failuresTotal }) => failuresTotal,
   )
 }

@@ -44,7 +44,7 @@ import {
   ROOMY_SHARE,
   TOMBSTONE_SHARE,
 } from '../options.ts'
-import { type DropReason, MAKE_ROOM_BYTES, type StoreOptions } from '../store.ts'
+import { type DropReason, MAKE_SPACE_BYTES, type StoreOptions } from '../store.ts'
 import { EntrySampler } from './entry-sampler.ts'
 import type { EvictionRanking } from './eviction-policy.ts'
 import type { SizeAdvisor } from './size-advisor.ts'
@@ -71,7 +71,7 @@ const CATCH_UP_GRANULES = 4096 / GRANULE_BYTES
  * evictions free that memory again.
  */
 const CLEARED_TOGETHER = 16
-const MAKE_ROOM_GRANULES = MAKE_ROOM_BYTES / GRANULE_BYTES
+const MAKE_SPACE_GRANULES = MAKE_SPACE_BYTES / GRANULE_BYTES
 
 export class Evictor {
   readonly #indexes: Indexes
@@ -304,9 +304,9 @@ export class Evictor {
    * Returns false if not enough can be freed. Live entries may have been evicted even then, if the
    * missing memory is in slots of other primaries.
    */
-  makeRoom(granules: number, creditGranules: number = 0): boolean {
+  makeSpace(granules: number, creditGranules: number = 0): boolean {
     if (!this.fits(granules)) return false
-    if (granules >= MAKE_ROOM_GRANULES) {
+    if (granules >= MAKE_SPACE_GRANULES) {
       if (this.#clearsExtents(granules)) this.prepare(granules, Number.POSITIVE_INFINITY)
       if (this.#isPrepared(granules)) return true
       this.#release()
@@ -320,7 +320,7 @@ export class Evictor {
     return true
   }
 
-  /** Whether `makeRoom` has a chance of freeing this much memory. Removes nothing. */
+  /** Whether `makeSpace` has a chance of freeing this much memory. Removes nothing. */
   mayProvide(granules: number): boolean {
     return this.#mayFree(granules) || this.#indexes.invisible.length > 0 || this.#chooseExpired() !== 0
   }
@@ -329,8 +329,8 @@ export class Evictor {
    * Frees memory for an entry whose value stays the same size but whose metadata grows, for example
    * by an expiry. Such a write may use up half of the memory that is normally kept free.
    */
-  makeRoomInReserve(moreGranules: number): boolean {
-    return this.makeRoom(moreGranules, this.#reserveGranules >>> 1)
+  makeSpaceInReserve(moreGranules: number): boolean {
+    return this.makeSpace(moreGranules, this.#reserveGranules >>> 1)
   }
 
   /**
@@ -408,7 +408,7 @@ export class Evictor {
     // First free the block that was emptied for a large value, because the compactor cannot move
     // that block.
     this.#release()
-    return this.#compactor.step(granules < MAKE_ROOM_GRANULES)
+    return this.#compactor.step(granules < MAKE_SPACE_GRANULES)
   }
 
   /**
@@ -534,7 +534,7 @@ export class Evictor {
    */
   readonly allocate = (granules: number): number => {
     const { arena } = this.#indexes
-    if (granules >= MAKE_ROOM_GRANULES && this.#isPrepared(granules)) {
+    if (granules >= MAKE_SPACE_GRANULES && this.#isPrepared(granules)) {
       const prepared = this.#prepared
       this.#prepared = 0
       arena.shrink(prepared, granules)

@@ -148,14 +148,14 @@ export class SizeAdvisor {
   }
 
   projection(nowMs: number): MissProjection {
-    const hasRoom = nowMs - this.#evictedMs >= ADVICE_PERIOD_MS
+    const hasSpace = nowMs - this.#evictedMs >= ADVICE_PERIOD_MS
     let { misses } = this
     const projected = this.#queues.map(({ avoided }, i) => {
       misses = Math.max(0, misses - avoided)
       // Give an estimate for this memory size in two cases only: the store has evicted nothing
       // lately, or it has evicted enough data to fill the additional memory. In between, the
       // advisor has seen too few evicted keys, and would underestimate the gain.
-      return hasRoom || this.#turnover >= (MEMORY_FACTORS[i] as number) - 1 ? misses : null
+      return hasSpace || this.#turnover >= (MEMORY_FACTORS[i] as number) - 1 ? misses : null
     })
     const forMs = Math.max(0, nowMs - (this.#sinceMs ?? nowMs))
     return { reads: this.hits + this.misses, misses: this.misses, projected, forMs }

@@ -155,7 +155,7 @@ export class Indexes {
 
   /** Reserves memory for a new entry in all indexes. Returns false if there is not enough. */
   reserve(slot: number, hash: number, allocate: Allocate): boolean {
-    return this.search.reserve(allocate) && this.tables.makeRoom(slot, hash, allocate)
+    return this.search.reserve(allocate) && this.tables.makeSpace(slot, hash, allocate)
   }
 
   /**

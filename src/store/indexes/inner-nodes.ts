@@ -18,7 +18,7 @@ const NODE_LEAVES = 2 ** NODE_SHIFT
 const IN_NODE = NODE_LEAVES - 1
 /** A node with fewer leaves than this is merged with a neighbour if possible. */
 const SMALL_NODE = NODE_LEAVES / 4
-/** The most leaves that a merged node may have, so that it has room to grow. */
+/** The most leaves that a merged node may have, so that it has space to grow. */
 const JOINED_NODES = (NODE_LEAVES * 3) / 4
 
 export class InnerNodes {
@@ -166,7 +166,7 @@ export class InnerNodes {
    * lowest key in the new leaf.
    */
   open(after: number, address: number, least: number): number {
-    const index = after < 0 ? this.#addNode(0) << NODE_SHIFT : this.#makeRoom(after)
+    const index = after < 0 ? this.#addNode(0) << NODE_SHIFT : this.#makeSpace(after)
     this.addresses[index] = address
     this.firstKeys[index] = least
     this.counts[index] = 0
@@ -234,7 +234,7 @@ export class InnerNodes {
   }
 
   /** Returns a free index directly after the leaf `after`. Splits the node if it is full. */
-  #makeRoom(after: number): number {
+  #makeSpace(after: number): number {
     let node = after >>> NODE_SHIFT
     let index = after + 1
     if (this.#sizes[node] === NODE_LEAVES) {

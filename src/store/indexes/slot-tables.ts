@@ -131,10 +131,10 @@ export class SlotTables {
   }
 
   /**
-   * Reserves room for the next `insert` with this hash. Returns false if there is not enough
+   * Reserves space for the next `insert` with this hash. Returns false if there is not enough
    * memory.
    */
-  makeRoom(slot: number, hash: number, allocate: Allocate): boolean {
+  makeSpace(slot: number, hash: number, allocate: Allocate): boolean {
     for (;;) {
       const bucket = this.#bucketOf(slot, hash)
       const count = bucket === 0 ? 0 : this.#countOf(bucket)
@@ -159,7 +159,7 @@ export class SlotTables {
     }
   }
 
-  /** Adds an entry to the table. Its key must be new, and `makeRoom` must have succeeded. */
+  /** Adds an entry to the table. Its key must be new, and `makeSpace` must have succeeded. */
   insert(slot: number, hash: number, address: number): void {
     const bucket = this.#bucketOf(slot, hash)
     const words = this.#arena.wordsOf(bucket)

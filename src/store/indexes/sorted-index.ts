@@ -24,7 +24,7 @@ import { LEAF_REFERENCES, Leaves } from './leaves.ts'
 
 /** A leaf with fewer entries than this is merged with a neighbour if possible. */
 const SMALL_LEAF = 80
-/** The most entries that a merged leaf may have, so that it has room to grow. */
+/** The most entries that a merged leaf may have, so that it has space to grow. */
 const JOINED_LEAVES = 192
 
 export class SortedIndex {

@@ -11,7 +11,7 @@
  * - 5: the length of the key, and the id of the member that wrote the entry.
  *
  * A tombstone or an entry with an expiry has four more words: two for the expiry time, and two for
- * its neighbours in the expiry wheel. A long value always has room for them, so that EXPIRE and
+ * its neighbours in the expiry wheel. A long value always has space for them, so that EXPIRE and
  * PERSIST need not move it. The bytes of key and value follow.
  *
  * Tags come last. One word has their number and their encoded length. It is followed by one link of
@@ -56,7 +56,7 @@ const TOMBSTONE_BIT = 8
 const TEMPORARY_BIT = 16
 const TAGGED_BIT = 32
 const LENGTH_SHIFT = 6
-/** From this length on, a value has room for an expiry. Must be a power of two. */
+/** From this length on, a value has space for an expiry. Must be a power of two. */
 const LONG_VALUE_BYTES = 16 * 1024
 /** A record has the words for an expiry if one of these bits of its word `VALUE` is set. */
 const LONG_HEADER_BITS = TEMPORARY_BIT | (-LONG_VALUE_BYTES << LENGTH_SHIFT)

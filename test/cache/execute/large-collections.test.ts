@@ -130,8 +130,8 @@ test('a collection that grows faster than the store is swept evicts a few entrie
 
 for (const full of ['store', 'replica']) {
   test(`a push that does not fit into the ${full} is refused without a copy`, () => {
-    const copiesHaveRoom = (_slot: number, bytes = 0): boolean => full === 'store' || bytes < MIB / 4
-    const local = localCache({ maxMemoryBytes: 8 * MIB, clock: new FakeClock(), copiesHaveRoom })
+    const copiesHaveSpace = (_slot: number, bytes = 0): boolean => full === 'store' || bytes < MIB / 4
+    const local = localCache({ maxMemoryBytes: 8 * MIB, clock: new FakeClock(), copiesHaveSpace })
     const command = new ByteWriter().u8(ListCommand.PushRight)
     writeString(command, Buffer.alloc(50_000))
     const isPushed = (): boolean =>

@@ -58,12 +58,12 @@ test('a sample has distinct live members without the excluded one', () => {
 test('at most 4095 others are stored, and a new one replaces one that is not live', () => {
   const list = new MemberList(new SeededRandom(1))
   for (let i = 0; i < 4095; i++) {
-    assert.ok(list.makeRoom())
+    assert.ok(list.makeSpace())
     list.put(record({ name: `a-${i}` }))
   }
-  assert.not(list.makeRoom())
+  assert.not(list.makeSpace())
   list.put(record({ name: 'a-77', state: 'dead' }))
-  assert.ok(list.makeRoom())
+  assert.ok(list.makeSpace())
   assert.is(list.get('a-77'), undefined)
   assert.is(list.all().length, 4094)
 })

@@ -14,7 +14,7 @@ for (const hasTakenOver of [false, true])
     const present = [{ name: EARLIER.name, generation: EARLIER.generation, leaving: false }]
     const view = new ClusterView({ ringNames: [EARLIER.name], present, confirmedGone: [], replicas: 1 })
     const pressure = new MemoryPressure({ ...scene.context, view: () => view }, scene.streams, { request: () => {} })
-    Object.defineProperties(scene.store, { freeBytes: { value: 0 }, roomBytes: { value: 0 } })
+    Object.defineProperties(scene.store, { freeBytes: { value: 0 }, availableBytes: { value: 0 } })
     pressure.tick(true)
     if (hasTakenOver) {
       scene.streams.end(SLOT)

@@ -239,7 +239,7 @@ test('an acknowledgement survives a round trip, with or without a status', () =>
       memory: fc.record(
         {
           freeBytes: fc.integer(),
-          roomBytes: fc.integer(),
+          availableBytes: fc.integer(),
           snapshotBytes: fc.integer(),
           previousEpochMs: fc.nat(),
           isOverLimit: fc.boolean(),

@@ -20,7 +20,7 @@ const storeWith = (evictionPolicy: EvictionPolicy) =>
 const keysOf = (prefix: string, length: number) => Array.from({ length }, (_, i) => Buffer.from(prefix + i))
 const entryOf = (key: Buffer) => new Entry().setKey(key).setValue(VALUE).setVersion(EPOCH_MS, 0, 'a')
 
-test('unused keys make room for a working set after the clock has jumped in either direction', () => {
+test('unused keys make space for a working set after the clock has jumped in either direction', () => {
   for (const policy of ['allkeys-lhd', 'allkeys-lru'] as const) {
     for (const days of [51, 99, 3650, -0.01, -30]) {
       const store = storeWith(policy)
