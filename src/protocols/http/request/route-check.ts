@@ -1,6 +1,6 @@
 /** Route check: refuses headers and bodies that the route of a request cannot honour. */
 
-import type { Permission } from '../../../connections/client-login.ts'
+import { EACH_COMMAND, type Permission } from '../../../connections/client-login.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { CacheError } from '../../../model/errors.ts'
 import type { HttpRoute } from '../http-stats.ts'
@@ -39,14 +39,17 @@ const EMPTY_JSON = /^(?:\{\}|null)?$/
  * Returns the error for request headers that the route cannot honour, or `null` if the request may
  * proceed.
  */
-export function refusalOfHead({ method, parameters, body }: CheckedRoute, request: HttpRequest): CacheError | null {
+export function refusalOfHead(route: CheckedRoute, request: HttpRequest): CacheError | null {
+  const { method, permission, parameters, body } = route
   for (const header of method === 'GET' ? READ_HEADERS : WRITE_HEADERS) {
     if (request.header(header.name) === undefined || parameters.includes(header)) continue
     const name = header.name.toLowerCase()
     return new CacheError('REQUEST_INVALID', `this route does not support the header ${name}: see /docs`)
   }
   if (body === undefined) return null
-  if (!parameters.includes(CACHE_CONTROL) && hasMaxAge(request)) {
+  // Only a route that can store a value could drop a TTL.
+  const mayStore = permission === 'set' || permission === EACH_COMMAND
+  if (mayStore && !parameters.includes(CACHE_CONTROL) && hasMaxAge(request)) {
     return new CacheError('REQUEST_INVALID', 'this route does not support max-age in cache-control: see /docs')
   }
   if ((request.header('content-encoding')?.toLowerCase() ?? 'identity') !== 'identity') {

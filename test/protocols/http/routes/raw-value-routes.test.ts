@@ -168,6 +168,7 @@ test('the other writes take max-age too, or refuse it', async () => {
       assert.ok(Number((await call(port, `/v1/${key}`)).headers['x-jackdaw-ttl-ms']) > 0, path)
     }
     assert.is((await call(port, '/pipeline', { body: '[["SET","e","1"]]', headers })).status, 400)
+    assert.is((await call(port, '/get', { body: '["a"]', headers })).status, 200)
     assert.is((await call(port, '/v1/a', { method: 'PATCH', headers })).status, 400)
   } finally {
     await server.close(0)
