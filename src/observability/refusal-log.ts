@@ -40,11 +40,16 @@ const CAUSES_BY_CODE = new Map<string, WriteRefusalCause>(
   ]),
 )
 
-/** The errors that HTTP reports with a 5xx status. The Redis code `ERR` does not tell. */
+/**
+ * The errors that HTTP reports with a 5xx status, by their codes. The Redis code `ERR` does not
+ * tell, so these errors are listed by their text.
+ */
 const SERVER_FAULTS: ReadonlySet<string> = new Set(
   Object.entries(ERRORS)
-    .flatMap(([code, { http, resp }]) => (http >= 500 ? [publicCode(code as ErrorCode), resp] : []))
-    .filter((code) => code !== 'ERR'),
+    .flatMap(([code, { http, resp, meaning }]) =>
+      http >= 500 ? [publicCode(code as ErrorCode), resp === 'ERR' ? meaning : resp] : [],
+    )
+    .concat('internal error'),
 )
 
 /** A refused write stays the headline of the console for this long. */
@@ -74,7 +79,7 @@ export class RefusalLog {
     const { protocol, command, code, isRoutine, inScript = false, clientAddress, clientName = '' } = refusal
     this.#count(protocol, refusal.isUnknown ? 'unknown' : command, code)
     const faults = isRoutine ? undefined : this.#faults.get(protocol)
-    if (faults !== undefined) faults[SERVER_FAULTS.has(code) ? 'server' : 'client']++
+    if (faults !== undefined) faults[SERVER_FAULTS.has(code === 'ERR' ? refusal.reason : code) ? 'server' : 'client']++
     const nowMs = this.#clock.wallMs()
     // Copy the truncated reason, because in V8 a slice would keep the whole text in memory.
     const reason = Buffer.from(refusal.reason.slice(0, MAX_REASON_CHARS)).toString()

@@ -1,6 +1,9 @@
 /** The refusal log: how long it keeps errors, and its limits. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Op } from '../../src/cache/operation.ts'
+import { describeRefusal } from '../../src/commands/session/refusals.ts'
+import { failureText } from '../../src/commands/table/failure-reply.ts'
 import { RefusalLog } from '../../src/observability/refusal-log.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 
@@ -29,6 +32,14 @@ test('a row stays for an hour after its last error, and the metric for ever', ()
   assert.equal(log.rows(), [])
   log.add(OOM)
   assert.equal([log.unexpected, log.totals[0]?.value], [1, 3])
+})
+
+test('the Redis code ERR is a fault of the client, unless the text names one of the server', () => {
+  const log = new RefusalLog(new FakeClock())
+  for (const text of ['ERR internal error', failureText('BACKLOG_FULL', Op.Set), 'ERR syntax error'])
+    log.add({ ...OOM, ...describeRefusal('set', text, 'command') })
+  const counted = log.faults.filter(({ value }) => value > 0).map(({ labels, value }) => [labels['fault'], value])
+  assert.equal(Object.fromEntries(counted), { client: 1, server: 2 })
 })
 
 test('a flood of invented commands and names neither grows the log nor displaces a repeated error', () => {
