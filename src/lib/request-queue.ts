@@ -2,9 +2,8 @@
  * Request queue: the one time budget for long requests, such as searches, imports and pipelines.
  *
  * A long request does its work in short steps, which wait here in the order of their arrival (round
- * robin). A turn of the event loop runs steps until its budget is used up, and at least one. So
- * the length of a turn, and with it the latency of short requests, does not depend on the number of
- * long ones.
+ * robin). A turn of the event loop runs steps until its budget is used up. The next few turns are
+ * then left to short requests. So their latency does not depend on the number of long ones.
  *
  * Work that others wait for must not queue here: anything that holds a lock, releases memory or
  * writes the volume, and replication and gossip. Work that nobody waits for has `background.ts`.
@@ -13,10 +12,10 @@
 /** The time for one step, and the least budget of a turn. Higher: short requests wait longer. */
 export const STEP_MS = 0.5
 /**
- * If few steps wait, they share this time instead. Lower: a single import sends its writes to other
- * members in more and smaller messages.
+ * How long a request runs before it must queue. If few steps wait, they share this time too. Lower:
+ * ordinary pipelines wait behind long requests, and an import sends more and smaller messages.
  */
-const ROUND_MS = 2
+export const TIME_SLICE_MS = 2
 /**
  * If other work makes the turns long, the budget is this share of that work's time, up to
  * `MAX_BUDGET_MS`. Lower: many short requests can slow the long ones down until they time out.
@@ -88,7 +87,7 @@ export class RoundRobinQueue implements RequestQueue {
       return
     }
     this.#turnEndMs = nowMs + Math.min(MAX_BUDGET_MS, Math.max(STEP_MS, (nowMs - this.#scheduledMs) * BUDGET_SHARE))
-    const stepMs = Math.max(STEP_MS, ROUND_MS / this.#steps.length)
+    const stepMs = Math.max(STEP_MS, TIME_SLICE_MS / this.#steps.length)
     // The steps that are added meanwhile wait for the next turn.
     for (let left = this.#steps.length; left > 0 && nowMs < this.#turnEndMs; left--) {
       this.stepEndMs = nowMs + stepMs

@@ -6,12 +6,8 @@
  * continues in the request queue (`request-queue.ts`), where a slice ends with the queue's step.
  */
 import type { Clock } from './clock.ts'
+import { TIME_SLICE_MS } from './request-queue.ts'
 
-/**
- * The length of a slice outside the request queue. A command that is running when the time is up
- * still completes. Lower: ordinary pipelines wait behind long requests.
- */
-const TIME_SLICE_MS = 2
 /** While a time slice is running, the clock is read only once per this many short steps of work. */
 const STEPS_PER_CLOCK_READ = 16
 

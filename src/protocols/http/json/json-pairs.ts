@@ -42,8 +42,7 @@ const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
 
 /**
  * One call of `PairReader.read` parses at most this many key-value pairs, or at most `SLICE_BYTES`
- * bytes. That is about 0.5 ms of work, after which other requests are served. A single value is
- * never split between calls.
+ * bytes. Other requests are served between calls. A single value is never split.
  */
 const SLICE_PAIRS = 500
 const SLICE_BYTES = 64 * 1024
