@@ -29,6 +29,8 @@ export interface BuiltCollection {
   readonly start: number
   readonly end: number
   readonly length: number
+  /** Whether it is a large sorted set whose score index abbreviates no element. */
+  readonly hasFullIndex: boolean
 }
 
 const collection = new Collection()
@@ -46,6 +48,7 @@ export function buildCollection(kind: CollectionKind, encoded: Buffer): BuiltCol
   const isScored = kind === ValueKind.SortedSet
   const order = isScored || kind === ValueKind.Stream ? sortedPositions(encoded, isScored) : null
   work.reserve(encoded.length * Cost.sentByte)
+  let index: Buffer | null = null
   try {
     if (collection.hasSpace(count, encoded.length)) {
       for (let i = 0, at = 0; i < count; i++) {
@@ -55,7 +58,7 @@ export function buildCollection(kind: CollectionKind, encoded: Buffer): BuiltCol
         items.insert(encoded, start, at)
       }
     } else {
-      const index = isScored ? indexOf(encoded, count) : null
+      if (isScored) index = indexOf(encoded, count)
       const bytes = encoded.length + (index?.length ?? 0)
       checkSize(bytes)
       garbage.report(bytes)
@@ -68,7 +71,7 @@ export function buildCollection(kind: CollectionKind, encoded: Buffer): BuiltCol
     const { buffer, start, end, length } = collection
     checkSize(end - start)
     if (collection.hasOwnBuffer) giveAway(buffer)
-    return { kind, buffer, start, end, length }
+    return { kind, buffer, start, end, length, hasFullIndex: index === encoded }
   } finally {
     // Drop the reference to a large value.
     collection.create(kind)
@@ -82,7 +85,7 @@ export function buildChecked(kind: CollectionKind, encoded: Buffer): BuiltCollec
   const { buffer, items, scores } = new Collection().open(built.buffer, built.start, built.end)
   // Filling the `KeyTable` is several times faster in hash order. For a sorted set, the score index
   // has that order, but it can be used only if it abbreviates no element.
-  const all = kind === ValueKind.SortedSet && !hasLongElement(encoded) ? scores : items
+  const all = built.hasFullIndex ? scores : items
   const keys = new KeyTable(built, built.length)
   for (let more = all.first(); more; more = all.next())
     if (keys.findOrAdd(buffer, all.keyStart, all.keyEnd, all.at) !== all.at)
