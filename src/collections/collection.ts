@@ -350,8 +350,8 @@ export class Collection extends Leaves {
   }
 
   /**
-   * Copies a large collection into a value with space for `growth` more bytes. Throws `NoSpaceError`
-   * if the collection or the store would be too full.
+   * Copies a large collection into a value with space for `growth` more bytes. Throws
+   * `NoSpaceError` if the collection or the store would be too full.
    */
   #grow(items: number, growth: number): void {
     const packed = this.packedBytes + growth

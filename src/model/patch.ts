@@ -75,7 +75,9 @@ export function isValidPatch(patch: Patch, oldLength: number): boolean {
   return at === end && length >= oldLength
 }
 
-/** Changes the string of `oldLength` bytes at `value[valueStart]`, which must have space to grow. */
+/**
+ * Changes the string of `oldLength` bytes at `value[valueStart]`, which must have space to grow.
+ */
 export function applyPatch(patch: Patch, value: Buffer, valueStart: number, oldLength: number): void {
   const { command, start, end } = patch
   const length = patchedLength(patch)

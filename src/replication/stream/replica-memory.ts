@@ -13,7 +13,9 @@
 export interface MemoryReport {
   /** The bytes that can be added without an eviction. */
   readonly freeBytes: number
-  /** The bytes that can be added if all evictable entries are evicted. See `Store.availableBytes`. */
+  /**
+   * The bytes that can be added if all evictable entries are evicted. See `Store.availableBytes`.
+   */
   readonly availableBytes: number
   /** The number of bytes of snapshot data that the replica can still accept. */
   readonly snapshotBytes: number
