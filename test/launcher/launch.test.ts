@@ -1,7 +1,8 @@
 /** Runs each command that starts a member, and reads the flags of the server's process. */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+import { mkdtempDisposableSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
+import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import packageJson from '../../package.json' with { type: 'json' }
@@ -35,6 +36,23 @@ function argumentsOf(script: 'start' | 'cluster'): string[] {
 test('npm start prints no flags, and runs the server with all of them', () => {
   assert.not.ok(NODE_FLAGS.some((flag) => argumentsOf('start').includes(flag)))
   assertFlags(...argumentsOf('start'))
+})
+
+test('npm start keeps the name of its member after the host name has changed', () => {
+  using folder = mkdtempDisposableSync(`${tmpdir()}/jackdaw-start-`)
+  const names = ['office', 'home'].map((host) => {
+    const preload = `
+      process.getBuiltinModule('os').hostname = () => '${host}'
+      process.on('exit', () => console.log(process.env.JACKDAW_NAME))`
+    const argv = argumentsOf('start').map((word) => word.replace('scripts/', `${fileURLToPath(ROOT)}scripts/`))
+    const { stdout } = spawnSync(process.execPath, [...argv, '--no-such-option'], {
+      cwd: folder.path,
+      env: { ...process.env, NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(preload)}` },
+      encoding: 'utf8',
+    })
+    return stdout.split('\n')[0]
+  })
+  assert.equal(names, ['office', 'office'])
 })
 
 test('npm run cluster runs its members with the flags', () => {
