@@ -17,7 +17,7 @@ export interface LifecycleParts {
   readonly conflicts: Pick<Conflicts, 'isPending'>
   readonly failover: Pick<Failover, 'failedOverTotal'>
   readonly pressure: Pick<MemoryPressure, 'refusedTotal' | 'isPostponed'>
-  readonly sets: Pick<InSyncSets, 'listsSelf'>
+  readonly sets: Pick<InSyncSets, 'awaitsListing'>
 }
 
 export class Lifecycle {
@@ -53,21 +53,20 @@ export class Lifecycle {
    * the primary.
    */
   hasAssignedCopies(): boolean {
-    const { members, partition, store, table } = this.#context
+    const { members, store, table } = this.#context
     const { failover, pressure, sets } = this.#parts
     if (table.unowned.size > 0) return false
     if (failover.failedOverTotal > 0 && pressure.refusedTotal > 0) return true
     const [self, { copyCount, ring }] = [this.#context.self().name, this.#context.view()]
     // A primary sends copies according to its own option `replicas`.
     const copies = Math.min(members.fewestReplicas() + 1, copyCount)
-    const usable = table.inSyncSet().copy()
-    if (partition === 'refuse') for (const slot of table.inSyncSet()) if (!sets.listsSelf(slot)) usable.delete(slot)
     const missing = filterRanges(
-      SlotSet.all().removeAll(table.activeSlots).removeAll(usable),
+      SlotSet.all().removeAll(table.activeSlots).removeAll(table.inSyncSet()),
       (from, to) => ring.rangeEnd(from, to),
       (slot) => ring.rank(slot, self, copies) < copies,
     )
     for (const slot of missing) if (!store.evictsAnyKey || !pressure.isPostponed(slot)) return false
+    for (const slot of table.inSyncSet()) if (sets.awaitsListing(slot)) return false
     return true
   }
 

@@ -106,6 +106,20 @@ for (const nodes of [3, 5]) {
   })
 }
 
+test('a rolling update from `serve` to `refuse` finishes', () => {
+  const node = { partition: 'serve' as 'serve' | 'refuse' }
+  const scene = new Scene({ nodes: 3, seed: 1, node })
+  node.partition = 'refuse'
+  for (const { name } of scene.members) {
+    scene.stopInOrder(name)
+    scene.start(name)
+    scene.untilReady()
+  }
+  scene.untilAgreed()
+  assert.equal(results(scene, scene.instance('jackdaw-0')), ['ok'])
+  scene.close()
+})
+
 test('two of five expected members refuse writes and take no quorum terms, and three accept writes', () => {
   const run = watched({ nodes: 5, seed: 1, node: { usesKubernetes: false } })
   const [first] = [run.start('jackdaw-0'), run.start('jackdaw-1')]

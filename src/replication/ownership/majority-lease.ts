@@ -23,6 +23,7 @@ import { decode, encode, required } from '../../lib/protobuf.ts'
 import { processFromProto, slotsFromProto, slotsToProto } from '../../model/proto-values.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../core/context.ts'
+import type { PeerIdentity } from '../core/peers.ts'
 import { LEASE_MS, REFUSE_AFTER_MS, RENEW_MS, RETRY_MS } from '../options.ts'
 import {
   allVoters,
@@ -131,6 +132,11 @@ export class MajorityLease {
   /** Whether the electorate contains only this member. Always false in a cache. O(1). */
   get isOnlyVoter(): boolean {
     return this.#voters?.isLoaded === true && this.#voters.byName.size === 1
+  }
+
+  /** Whether the process asks for confirmations, which shows that it has `partition=refuse`. */
+  isNeededBy(peer: PeerIdentity): boolean {
+    return this.#promises.hasHeard(peer)
   }
 
   primariesChanged(): void {

@@ -25,6 +25,11 @@ export class Promises {
   /** The primaries to which this member has confirmed slots, by member name and generation. */
   readonly #holders = new Map<string, Holder>()
 
+  /** Whether the process has recently sent a request. */
+  hasHeard(from: PeerIdentity): boolean {
+    return this.#holders.has(idOf(from))
+  }
+
   /**
    * Handles a primary's request to confirm its slots. `to` is that primary, and `claimed` lists all
    * slots that it still writes to. `owned` are its slots according to this member's slot table.
@@ -32,7 +37,7 @@ export class Promises {
    * and not promised to another process.
    */
   promise(to: PeerIdentity, number: number, claimed: SlotSet, owned: SlotSet, nowMs: number): SlotSet {
-    const id = `${to.name} ${to.generation}`
+    const id = idOf(to)
     const holder = this.#holders.get(id) ?? { number, promised: [], heardMs: nowMs }
     this.#holders.set(id, holder)
     holder.heardMs = nowMs
@@ -55,4 +60,8 @@ export class Promises {
     holder.promised.push({ slots: granted.copy(), untilMs: nowMs + PROMISE_MS })
     return granted
   }
+}
+
+function idOf({ name, generation }: PeerIdentity): string {
+  return `${name} ${generation}`
 }

@@ -46,6 +46,8 @@ interface Witness {
   isCalled: boolean
 }
 
+type Lease = Pick<MajorityLease, 'isQuorum' | 'isOnlyVoter' | 'isNeededBy' | 'refusesWrites'>
+
 const NONE: readonly InSyncSet[] = []
 
 export class InSyncSets {
@@ -55,7 +57,7 @@ export class InSyncSets {
   readonly reviewSoon: () => void
   readonly #context: Context
   readonly #replicas: Replicas
-  readonly #lease: Pick<MajorityLease, 'isQuorum' | 'isOnlyVoter'>
+  readonly #lease: Lease
   readonly #recorded = new Array<InSyncSet | null>(SLOT_COUNT).fill(null)
   readonly #since = new Array<Since>(SLOT_COUNT).fill('running')
   /** By slot: the sets that this member has proposed since the recorded one, oldest first. */
@@ -66,7 +68,7 @@ export class InSyncSets {
   readonly #advanceSoon: () => void
   #closed = false
 
-  constructor(context: Context, replicas: Replicas, lease: Pick<MajorityLease, 'isQuorum' | 'isOnlyVoter'>) {
+  constructor(context: Context, replicas: Replicas, lease: Lease) {
     this.#context = context
     this.#replicas = replicas
     this.#lease = lease
@@ -124,11 +126,16 @@ export class InSyncSets {
     return [this.of(slot), ...this.#proposals(slot)].some((set) => set?.members.includes(name))
   }
 
-  /** Whether this process has received a set of the slot's current history that lists it. */
-  listsSelf(slot: number): boolean {
-    const set = this.of(slot)
-    if (set === null || this.since(slot) !== 'running') return false
-    return set.members.includes(this.#context.self().name) && sameHistory(set.term, this.#context.table.knownTerm(slot))
+  /**
+   * Whether this replica of a store still expects a set that lists it. None comes without a quorum,
+   * or from a primary that is still a cache, during a rolling change of `partition`.
+   */
+  awaitsListing(slot: number): boolean {
+    const { partition, self, table } = this.#context
+    const [set, term] = [this.of(slot), table.knownTerm(slot)]
+    if (partition === 'serve' || this.#lease.refusesWrites) return false
+    const isListed = this.since(slot) === 'running' && set?.members.includes(self().name) && sameHistory(set.term, term)
+    return !isListed && this.#lease.isNeededBy(term)
   }
 
   /** Whether the replica can continue with the recorded set if the slot is transferred to it. */

@@ -30,6 +30,8 @@ async function start(clock: FakeClock, disk: FakeDisk, partition: 'serve' | 'ref
   const context = contextOf({ self: () => peer('me'), clock, calls, store, table, view: () => view, partition })
   const streams = new SlotStreams(context)
   const sets = new InSyncSets(context, new Replicas(context, new Evictions(context)), {
+    isNeededBy: () => false,
+    refusesWrites: false,
     isQuorum: () => true,
     isOnlyVoter: false,
   })
