@@ -66,7 +66,7 @@ export class Lifecycle {
       (slot) => ring.rank(slot, self, copies) < copies,
     )
     for (const slot of missing) if (!store.evictsAnyKey || !pressure.isPostponed(slot)) return false
-    for (const slot of table.inSyncSet()) if (sets.awaitsListing(slot)) return false
+    for (const slot of table.inSyncSet().removeAll(table.activeSlots)) if (sets.awaitsListing(slot)) return false
     return true
   }
 
