@@ -126,16 +126,20 @@ test("a power cut of a new store needs no operator if nothing had reached the pr
   scene.close()
 })
 
-test('later, a power cut and a new volume for the first primary need a takeover', () => {
-  const scene = new Scene(3)
-  const { name } = scene.primary
-  scene.clock.advance(20_000)
-  scene.losePower()
-  scene.volumes.delete(name)
-  scene.startAll()
-  scene.assertNeedsTakeover(name)
-  scene.close()
-})
+for (const [sync, ageMs] of [
+  ['everysec', 20_000],
+  ['always', 1500],
+] as const)
+  test(`with ${sync}, a power cut after ${ageMs} ms and a new volume for the first primary need a takeover`, () => {
+    const scene = new Scene(3, 1, {}, sync)
+    const { name } = scene.primary
+    scene.clock.advance(ageMs)
+    scene.losePower()
+    scene.volumes.delete(name)
+    scene.startAll()
+    scene.assertNeedsTakeover(name)
+    scene.close()
+  })
 
 for (const from of [0, 1]) {
   test(`as soon as three pods are ready after a scale from ${from}, the primary may be lost`, () => {

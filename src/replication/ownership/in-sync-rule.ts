@@ -104,7 +104,7 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
   const awaited = isProven ? [] : [...new Set([...set.members, ...absent])].filter(mayReturn)
   const isWhole = hasAllWrites && excludesRemnant
   const needsTakeover =
-    isStore && hasVolumes && !isWhole && awaited.length === 0 && !fitsPowerCut(answers, holders, set)
+    isStore && hasVolumes && !isWhole && awaited.length === 0 && !fitsPowerCut(answers, holders, set, syncsWrites)
   if (needsTakeover) awaited.push(...set.members.filter((name) => !holders.some((holder) => holder.name === name)))
   return { set, awaited, isWhole, needsTakeover }
 }
@@ -114,7 +114,12 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
  * lost just after the in-sync set or the primary changed, even healthy volumes can lack the copies
  * that the set lists.
  */
-function fitsPowerCut(answers: readonly Answer[], holders: readonly Answer[], set: InSyncSet): boolean {
+function fitsPowerCut(
+  answers: readonly Answer[],
+  holders: readonly Answer[],
+  set: InSyncSet,
+  syncsWrites: boolean,
+): boolean {
   const hasNewVolume = set.members.some((member) => !answers.find(({ name }) => name === member)?.inSync)
   // After one holder left, another may have become primary without a majority. Only that primary's
   // volume would record this, and it may be the volume that was replaced.
@@ -127,10 +132,10 @@ function fitsPowerCut(answers: readonly Answer[], holders: readonly Answer[], se
   if (isRecent(ofPrimary)) return true
   // A primary delays writes while its volume is behind. So if the volume has not even recorded the
   // primary's term, that term had only just begun. In the first seconds of a store, that volume
-  // may have recorded nothing at all, and so look new.
+  // may have recorded nothing at all, and so look new, unless it syncs every write.
   const { source, ms: foundedMs } = last.history
   const knownMs = Math.max(set.ms, ...answers.map(({ copy }) => copy?.position.ms ?? 0))
-  const isNewStore = source === null && knownMs - foundedMs <= CURRENT_ON_DISK_MS
+  const isNewStore = !syncsWrites && source === null && knownMs - foundedMs <= CURRENT_ON_DISK_MS
   const hasJustBegun = (isNewStore || !hasNewVolume) && ofPrimary?.term.name !== last.name
   return hasJustBegun && answers.some(({ copy, since }) => since === 'crashed' && isRecent(copy))
 }
