@@ -3,10 +3,12 @@
  * primary and which one the client uses.
  */
 import '../support/few-slots.ts'
+import { mock } from 'node:test'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ExpiryMode, Op } from '../../src/cache/operation.ts'
 import { slotOf } from '../../src/model/slot.ts'
+import { ClusterMembers } from '../../src/node/cluster-members.ts'
 import { MAX_BACKLOG_BYTES } from '../../src/replication/options.ts'
 import { type Cluster, cluster, type Instance, set } from '../support/cluster.ts'
 import { deleteOf, operationOf, setOf } from '../support/operations.ts'
@@ -102,6 +104,18 @@ test('the end of an entry that expires during a failover is reported once', () =
   const expired = events.filter((event) => event.endsWith('expired'))
   assert.equal([expired.length, new Set(expired).size], [100, 100])
   run.close()
+})
+
+test('a primary that counts as gone causes a reset, even if its stream works', () => {
+  const { run } = started(2)
+  const events = observe(run.instance('jackdaw-0'))
+  run.clock.advance(300)
+  // At the end of a partition, a stream can work again before gossip has revived its member.
+  const gone = mock.method(ClusterMembers.prototype, 'isGone', (name: string) => name === 'jackdaw-1')
+  run.clock.advance(1000)
+  gone.mock.restore()
+  run.close()
+  assert.ok(events.includes('reset'))
 })
 
 test('a stream that has lost messages causes a reset', () => {

@@ -44,7 +44,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'false',
       },
     ],
-    seed: 160552,
+    file: 'changes.test.ts',
+    test: 'a primary that counts as gone causes a reset',
   },
   'failover-without-pre-vote': {
     consequence: 'a member that returns from an isolation empties the slots of a primary that it considers dead',
