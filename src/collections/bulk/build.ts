@@ -30,7 +30,7 @@ export interface BuiltCollection {
   readonly end: number
   readonly length: number
   /** Whether it is a large sorted set whose score index abbreviates no element. */
-  readonly hasFullIndex: boolean
+  readonly hasFullIndex?: boolean
 }
 
 const collection = new Collection()
