@@ -358,7 +358,7 @@ export class Operation extends Item {
 
   /**
    * Whether response memory was reserved for a large result of this operation. The method
-   * `madeSpace` records such a reservation by raising `maxResultBytes`.
+   * `madeRoom` records such a reservation by raising `maxResultBytes`.
    */
   get hasRoom(): boolean {
     return this.maxResultBytes > SMALL_RESULT_BYTES && this.maxResultBytes < NO_LIMIT
@@ -368,7 +368,7 @@ export class Operation extends Item {
    * Records that response memory was reserved for a result of `bytes`. Allows a result of twice
    * that size, because the value may grow before the operation is retried.
    */
-  madeSpace(bytes: number): void {
+  madeRoom(bytes: number): void {
     this.maxResultBytes = Math.min(NO_LIMIT - 1, Math.max(SMALL_RESULT_BYTES, 2 * bytes))
   }
 

@@ -128,7 +128,7 @@ test('one command delivers at most 5,000 entries', () => {
   assert.equal(stored.runner.count, 5000)
 })
 
-test('a read without space for its reply changes nothing', () => {
+test('a read without room for its reply changes nothing', () => {
   const stored = streamOf(2000)
   const before = Buffer.from(stored.value as Buffer)
   stored.runner.mayReturn = () => false
