@@ -127,8 +127,9 @@ export class InSyncSets {
   }
 
   /**
-   * Whether this replica of a store still expects a set that lists it. None comes without a quorum,
-   * or from a primary that is still a cache, during a rolling change of `partition`.
+   * Whether this replica of a store must still wait for an in-sync set that lists it. It does not
+   * wait without a quorum, or while its primary still has `partition=serve` in a rolling update,
+   * because the primary may then record no set.
    */
   awaitsListing(slot: number): boolean {
     const { partition, self, table } = this.#context
