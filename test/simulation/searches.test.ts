@@ -6,6 +6,7 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ScanQuery } from '../../src/cache/cache.ts'
+import { SCAN } from '../../src/cache/remote/call-table.ts'
 import { CallKind } from '../../src/generated/peer.ts'
 import { NO_BYTES } from '../../src/lib/bytes.ts'
 import { randomBelow } from '../../src/lib/random.ts'
@@ -92,6 +93,37 @@ test('a member with a stale copy asks the primaries', () => {
   scene.setAll(other, added, 'v')
   scene.clock.advance(MAX_STALE_MS + 1)
   assert.is(scene.source({}, [...KEYS, ...added].sort()), 'primaries')
+  scene.close()
+})
+
+test('a search ends although no routing table stays current, as during a long series of transfers', () => {
+  const scene = new SearchScene(1)
+  let version = 1000
+  for (const { node } of scene.members)
+    Object.defineProperty(node.internals.replication, 'primaryVersion', { get: () => version++ })
+  scene.stop('jackdaw-1', () => {})
+  while (scene.members.length === 3) {
+    scene.source({ maxStaleMs: 0 })
+    scene.clock.advance(scene.instances.get('jackdaw-1')?.node.primaryKeys ? 0 : 500)
+  }
+  scene.close()
+})
+
+test('a search ends beside members of 0.4.0, which refuse a request that names its slots', () => {
+  const scene = new SearchScene(1)
+  const { calls } = scene.first.node
+  const call = calls.call.bind(calls)
+  const untilMs = scene.clock.now() + 100
+  let named = 0
+  calls.call = (to, kind, body, ...rest) => {
+    if (kind !== CallKind.SCAN) return call(to, kind, body, ...rest)
+    const { primaryVersion, query } = SCAN.request.decode(Buffer.from(body))
+    if (query.slots !== undefined) named++
+    const isRefused = primaryVersion === 0 || scene.clock.now() < untilMs
+    call(to, kind, isRefused ? SCAN.request.encode({ primaryVersion: 2 ** 32, query }) : body, ...rest)
+  }
+  scene.source()
+  assert.ok(named > 0)
   scene.close()
 })
 

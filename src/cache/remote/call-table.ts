@@ -18,6 +18,8 @@ import {
   NUMBER,
   ruleFromProto,
   ruleToProto,
+  slotsFromProto,
+  slotsToProto,
   stampFromProto,
   tagRuleFromProto,
   tagRuleToProto,
@@ -25,6 +27,7 @@ import {
 import type { Removal } from '../../model/removal-reason.ts'
 import { REMOVAL_REASONS } from '../../model/removal-reason.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
+import type { SlotSet } from '../../model/slot-set.ts'
 import { DATABASES } from '../../model/stored-key.ts'
 import type { TagRule } from '../../model/tags.ts'
 import type { Stamp } from '../../model/version.ts'
@@ -74,6 +77,8 @@ export interface PartQuery {
   readonly isSmall: boolean
   /** A random number that is the same for all pages of a scan. */
   readonly scanId: number
+  /** If set, the part covers only those of the member's primary slots that are in this set. */
+  readonly slots?: SlotSet
 }
 
 /** One member's part of a page of an ordered scan. */
@@ -82,24 +87,31 @@ export interface ScanPart {
   readonly entries: Buffer
   /** The last key that the member has examined, or `null` if it has no more keys. */
   readonly scannedTo: Buffer | null
+  /** The slots that the part covers. Set if the query has `slots`. */
+  readonly slots?: SlotSet
 }
 
 const scanPart: Codec<ScanPart | null> = {
   encode: (part) => {
-    const message = { hasPart: part !== null, scannedTo: part?.scannedTo ?? undefined, entries: NO_BYTES }
+    const slots = part?.slots && slotsToProto(part.slots)
+    const message = { hasPart: part !== null, scannedTo: part?.scannedTo ?? undefined, slots, entries: NO_BYTES }
     return encodeWithBulk(proto.ScanResponse, message, [(writer) => writer.raw(part?.entries ?? NO_BYTES)])
   },
   decode: (bytes) => {
-    const { hasPart, scannedTo = null, entries } = decode(proto.ScanResponse, bytes)
-    return hasPart ? { entries, scannedTo } : null
+    const { hasPart, scannedTo = null, slots, entries } = decode(proto.ScanResponse, bytes)
+    return hasPart ? { entries, scannedTo, ...(slots && { slots: slotsFromProto(slots) }) } : null
   },
 }
 
 export const SCAN = fanOut(
   CallKind.SCAN,
   proto.ScanRequest,
-  (query: PartQuery) => ({ ...query, after: query.after ?? undefined }),
-  ({ prefix, suffix, after = null, values, limit, isSmall, scanId }) => ({
+  (query: PartQuery) => ({
+    ...query,
+    after: query.after ?? undefined,
+    slots: query.slots && slotsToProto(query.slots),
+  }),
+  ({ prefix, suffix, after = null, values, limit, isSmall, scanId, slots }) => ({
     prefix,
     suffix,
     after,
@@ -107,6 +119,7 @@ export const SCAN = fanOut(
     limit: Math.min(limit || MAX_PART_ENTRIES, MAX_PART_ENTRIES),
     isSmall,
     scanId,
+    ...(slots && { slots: slotsFromProto(slots) }),
   }),
   scanPart,
 )

@@ -5,15 +5,26 @@
  * these changes. A request contains the version of the receiver's table. If the table has changed,
  * the receiver refuses, and a new plan is made. So every key is covered exactly once. While a slot
  * has no primary, there is no plan.
+ *
+ * During a series of transfers, the tables can change faster than a busy member answers. So a
+ * question that supports it is then asked by slot: each member answers for those of the named slots
+ * that it still has, and only the rest is asked again.
  */
 
 import { CacheError, type Done } from '../../model/errors.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
+import { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../context.ts'
 import { FAN_OUT_RETRY_MS, REPLAN_MS } from '../options.ts'
 import type { Reply } from './call-parts.ts'
 import type { FanOutCall } from './call-table.ts'
 import { gather, MemberCalls } from './member-calls.ts'
+
+/**
+ * The version in a request that names its slots. No table has it, so a member of version 0.4.0,
+ * which would ignore the slots, refuses the request.
+ */
+const NO_VERSION = 0
 
 interface FanOutMember {
   /** The name of the member to ask, or `null` for this member. */
@@ -34,6 +45,14 @@ export interface Question<Query, Response> {
    * asking member repeats the question.
    */
   readonly response: (query: Query, done: (response: Response | 'refused') => void) => void
+  /** Set if the question can be asked about some of a member's slots. */
+  readonly bySlot: BySlot<Query, Response> | undefined
+}
+
+interface BySlot<Query, Response> {
+  narrow(query: Query, slots: SlotSet): Query
+  /** The slots that the response to a narrowed query covers. `undefined`: all that it named. */
+  covered(response: Response): SlotSet | undefined
 }
 
 export interface MemberResponse<Response> {
@@ -48,6 +67,7 @@ export class FanOut {
   #plan: FanOutPlan | null = null
   #unplannedFor: number | null = null
   #unplannedMs = 0
+  #routes: { routeVersion: number; atMs: number; slots: Map<string | null, SlotSet> } | null = null
 
   constructor(context: Context) {
     this.#context = context
@@ -61,8 +81,9 @@ export class FanOut {
   serve<Query, Response>(
     call: FanOutCall<Query, Response>,
     response: Question<Query, Response>['response'],
+    bySlot?: BySlot<Query, Response>,
   ): Question<Query, Response> {
-    const question = { call, response }
+    const question = { call, response, bySlot }
     this.#calls.handle(call, ({ query, primaryVersion }, respond) =>
       this.#respondHere(question, query, primaryVersion, respond),
     )
@@ -98,6 +119,21 @@ export class FanOut {
     return this.#plan
   }
 
+  /** The slots that have a primary, by its name. Cached until routes change, or for `REPLAN_MS`. */
+  #slotsByPrimary(): ReadonlyMap<string | null, SlotSet> {
+    const { clock, ownership } = this.#context
+    const [{ routeVersion }, atMs] = [ownership, clock.now()]
+    if (this.#routes?.routeVersion === routeVersion && atMs - this.#routes.atMs < REPLAN_MS) return this.#routes.slots
+    const slots = new Map<string | null, SlotSet>()
+    const empty = (): SlotSet => new SlotSet()
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      const route = ownership.route(slot)
+      if (route !== null) slots.getOrInsertComputed(route === 'here' ? null : route, empty).add(slot)
+    }
+    this.#routes = { routeVersion, atMs, slots }
+    return slots
+  }
+
   /**
    * Asks every primary for which `isAsked` is true, and returns their responses. `isAsked` gets the
    * primary's name, or `null` for this member. If a member refuses or fails, the primaries are
@@ -115,27 +151,52 @@ export class FanOut {
     const askMember = (
       { name, primaryVersion }: FanOutMember,
       asked: (response: MemberResponse<Response> | null) => void,
+      sent: Query = query,
     ): void => {
       const replied = (response: Reply<Response>): void =>
         asked(response === 'refused' || response instanceof CacheError ? null : { name, response })
-      if (name === null) this.#respondHere(question, query, primaryVersion, replied)
+      if (name === null) this.#respondHere(question, sent, primaryVersion, replied)
       else {
-        this.#calls.call(name, question.call, { primaryVersion, query }, forwardTimeoutMs, (failure, reply) =>
+        this.#calls.call(name, question.call, { primaryVersion, query: sent }, forwardTimeoutMs, (failure, reply) =>
           replied(failure === null ? (reply as Reply<Response>) : 'refused'),
         )
       }
     }
-    const retry = (): void => {
-      if (clock.now() < deadlineMs) clock.after(FAN_OUT_RETRY_MS, attempt)
+    const retry = (next: () => void): void => {
+      if (clock.now() < deadlineMs) clock.after(FAN_OUT_RETRY_MS, next)
       else
         done(new CacheError('TRY_AGAIN', `not every slot was served by a member within ${forwardTimeoutMs} ms`), null)
     }
+    const { bySlot } = question
+    const askBySlot = (open: SlotSet, responses: MemberResponse<Response>[]): void => {
+      const shares = [...this.#slotsByPrimary()]
+        .map(([name, slots]) => ({ name, slots: slots.copy().retainAll(open) }))
+        .filter(({ slots }) => slots.size > 0)
+      const askShare = ({ name, slots }: (typeof shares)[number], asked: (hasAnswered: boolean) => void): void => {
+        const keep = (answer: MemberResponse<Response> | null): void => {
+          const covered = answer && (bySlot?.covered(answer.response) ?? slots)
+          if (answer && covered?.size) {
+            open.removeAll(covered)
+            responses.push(answer)
+          }
+          asked(answer !== null)
+        }
+        if (isAsked(name)) askMember({ name, primaryVersion: NO_VERSION }, keep, bySlot?.narrow(query, slots))
+        else asked(false)
+      }
+      gather(shares, askShare, (answered) => {
+        if (open.size === 0) done(null, responses)
+        // A member that refuses may run 0.4.0, which answers only according to a plan.
+        else retry(answered.includes(false) ? attempt : () => askBySlot(open, responses))
+      })
+    }
+    const failed = (): void => retry(bySlot === undefined ? attempt : () => askBySlot(SlotSet.all(), []))
     const attempt = (): void => {
       const members = this.#makePlan()?.members.filter(({ name }) => isAsked(name))
-      if (members === undefined) retry()
+      if (members === undefined) failed()
       else
         gather(members, askMember, (responses) =>
-          responses.every((response) => response !== null) ? done(null, responses) : retry(),
+          responses.every((response) => response !== null) ? done(null, responses) : failed(),
         )
     }
     attempt()
@@ -144,7 +205,7 @@ export class FanOut {
   /**
    * Answers a question on this member. Refuses if this member is fenced, or if its set of primary
    * slots no longer has the version `primaryVersion`. Both are checked before and after the
-   * response is computed.
+   * response is computed. A question that names its slots needs no version.
    */
   #respondHere<Query, Response>(
     question: Question<Query, Response>,
@@ -152,8 +213,9 @@ export class FanOut {
     primaryVersion: number,
     done: (response: Response | 'refused') => void,
   ): void {
-    const isCurrent = (): boolean =>
-      primaryVersion === this.#context.ownership.primaryVersion && !this.#context.ownership.fenced
+    const { ownership } = this.#context
+    const isBySlot = primaryVersion === NO_VERSION && question.bySlot !== undefined
+    const isCurrent = (): boolean => (isBySlot || primaryVersion === ownership.primaryVersion) && !ownership.fenced
     if (isCurrent()) question.response(query, (response) => done(isCurrent() ? response : 'refused'))
     else done('refused')
   }

@@ -18,6 +18,7 @@ import { garbage } from '../../lib/garbage.ts'
 import { encodeEntry, keyEndAt, keyStartAt } from '../../model/entry-codec.ts'
 import type { Done } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
+import { SlotSet } from '../../model/slot-set.ts'
 import { PREFIX_BYTES } from '../../model/stored-key.ts'
 import { INDEX_STEPS, type Store } from '../../store/index.ts'
 import type { Scan, ScanPage, ScanQuery } from '../cache.ts'
@@ -48,7 +49,10 @@ export class OrderedScan {
     this.#fanOut = fanOut
     this.#reads = reads
     this.#selections = new Selections(context)
-    this.#question = fanOut.serve(SCAN, (query, done) => this.#respond(query, done))
+    this.#question = fanOut.serve(SCAN, (query, done) => this.#respond(query, done), {
+      narrow: (query, slots) => ({ ...query, slots }),
+      covered: (part) => part?.slots,
+    })
   }
 
   /** `query` has stored keys. The pages have the keys that clients see. */
@@ -113,14 +117,15 @@ export class OrderedScan {
 
   /** Builds the part for this member's primary slots, or gives up after `PART_WAIT_MS`. */
   #respond(query: PartQuery, done: (part: ScanPart | null) => void): void {
-    const { clock, forwardTimeoutMs } = this.#context
+    const { clock, forwardTimeoutMs, ownership } = this.#context
     const waitMs = Math.min(PART_WAIT_MS, forwardTimeoutMs / 2)
     const untilMs = clock.now() + waitMs
     const step = (): void => {
       const part = this.#work(query, 'primaries')
       if (part === 'busy') clock.after(waitMs, () => done(null))
       else if (part === null && clock.now() < untilMs) clock.queue.add(step)
-      else done(part)
+      else if (part === null || query.slots === undefined) done(part)
+      else done({ ...part, slots: SlotSet.of([...query.slots].filter((slot) => ownership.isPrimary(slot))) })
     }
     clock.queue.add(step)
   }
@@ -143,7 +148,7 @@ export class OrderedScan {
   /** Encodes the next matching entries. */
   #part(source: Pick<Store, 'search'>, query: PartQuery, scope: Scope): ScanPart {
     const { hybrid, ownership } = this.#context
-    const { suffix, after, values, limit, isSmall } = query
+    const { suffix, after, values, limit, isSmall, slots } = query
     const writer = this.#writer
     const maxBytes = isSmall ? MAX_FIRST_PART_BYTES : Number.POSITIVE_INFINITY
     let count = 0
@@ -151,7 +156,10 @@ export class OrderedScan {
     let lastAt = 0
     writer.reset()
     const scannedTo = source.search(query, hybrid.physicalMs(), SEARCH_STEPS, (found) => {
-      if (scope === 'primaries' && !ownership.isPrimary(slotOf(found.key, found.keyStart, found.keyEnd))) return true
+      if (scope === 'primaries') {
+        const slot = slotOf(found.key, found.keyStart, found.keyEnd)
+        if (!ownership.isPrimary(slot) || slots?.has(slot) === false) return true
+      }
       // The store compares stored keys, so a suffix may have matched a part of the database prefix.
       if (found.key[found.keyStart] === 0 && found.keyEnd - found.keyStart - PREFIX_BYTES < suffix.length) return true
       bytes += found.bytes

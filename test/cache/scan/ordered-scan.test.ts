@@ -406,21 +406,21 @@ test('keys that are added and removed during the scan do not affect others', () 
   assert.is(new Set(scanned).size, scanned.length)
 })
 
-test('a member with another slot table than the scan assumes rejects the page', () => {
+test('a page lacks no key of a slot that has moved without the knowledge of the caller', () => {
   const cluster = new ScanCluster()
   for (const key of names(100)) cluster.put(key)
   cluster.next(cluster.scan())
-  // `b` has changed its slots, and `a` does not know it yet.
-  cluster.member('b').primaryVersion++
-  let answered = false
-  cluster.scan().next(() => {
-    answered = true
-  })
+  const b = cluster.member('b')
+  const isPrimary = b.isPrimary.bind(b)
+  b.isPrimary = (slot) => slot % 2 === 0 && isPrimary(slot)
+  b.primaryVersion++
+  const got: number[] = []
+  cluster.scan().next((_error, page) => got.push([...(page?.entries ?? [])].length))
   cluster.clock.advance(500)
-  assert.not(answered)
-  cluster.settle()
+  assert.equal(got, [])
+  b.isPrimary = isPrimary
   cluster.clock.advance(50)
-  assert.ok(answered)
+  assert.equal(got, [100])
 })
 
 test('the scan waits while a slot has no primary', () => {
@@ -434,28 +434,21 @@ test('the scan waits while a slot has no primary', () => {
   scan.next((error, page) => got.push(error?.code ?? `${[...(page?.entries ?? [])].length} entries`))
   cluster.clock.advance(3000)
   assert.equal(got, [])
-  assert.not(
-    cluster.network.log.some((line) => line.endsWith(` ${SCAN.kind}`)),
-    'no member is asked meanwhile',
-  )
+  const calls = cluster.network.log.filter((line) => line.endsWith(` ${SCAN.kind}`))
+  assert.is(calls.length, 2, 'each other member is asked once')
   cluster.owners[123] = 'c'
   cluster.settle()
   cluster.clock.advance(50)
   assert.equal(got, ['100 entries'])
 })
 
-test('the scan waits while the slot table of a member is missing', () => {
+test('a scan needs no routing table of a member whose slots are known', () => {
   const cluster = new ScanCluster()
   for (const key of names(10)) cluster.put(key)
-  const table = cluster.network.tables.get('b')
   cluster.network.tables.delete('b')
   for (const member of cluster.members) member.routeVersion++
   const got: string[] = []
   cluster.scan().next((error, page) => got.push(error?.code ?? `${[...(page?.entries ?? [])].length} entries`))
-  cluster.clock.advance(1000)
-  assert.equal(got, [])
-  cluster.network.tables.set('b', table as { primaryVersion: number; primary: never })
-  for (const member of cluster.members) member.routeVersion++
   cluster.clock.advance(50)
   assert.equal(got, ['10 entries'])
 })

@@ -3,7 +3,7 @@
  *
  * The keys are stored as encoded bulk strings to save memory, and the size of the list is limited.
  * Other clients are served between two pages and, if the filter is slow, within a page. The listing
- * ends if the client disconnects.
+ * ends if the connection breaks. After a half-close it continues, because the client may still read.
  */
 import type { User } from '../../../access/index.ts'
 import type { ScanQuery } from '../../../cache/cache.ts'
@@ -117,7 +117,7 @@ export function listLocalKeys(
 
 /**
  * Lists the matching keys of the cluster, and passes them to `done` when the listing is complete or
- * has reached a limit. `done` is not called if the client disconnects.
+ * has reached a limit. `done` is not called if the connection breaks.
  */
 export function listKeys(
   { cache, session }: Pick<Call, 'cache' | 'session'>,
