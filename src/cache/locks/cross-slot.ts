@@ -29,6 +29,7 @@ import { unchangedError } from '../execute/executor.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
 import { AckMode, type Requester } from '../operation.ts'
 import {
+  CONFIRM_SHARE,
   HALF_CLOSE_MS,
   LOCK_MS,
   MAX_LOCK_WAIT_MS,
@@ -303,7 +304,7 @@ export class CrossSlotTransactions {
   #commit(attempt: Attempt): void {
     const { clock, forwardTimeoutMs } = this.#context
     const { request, id, keys, entries } = attempt
-    const ackMs = Math.max(0, Math.floor(attempt.deadlineMs - clock.now()))
+    const ackMs = Math.floor(forwardTimeoutMs * CONFIRM_SHARE)
     request.timing?.enter(request.ack === AckMode.Local ? 'forward' : 'replicate')
     const { written } = entries
     const byPrimary = keys.map(([name, own]) => {

@@ -195,6 +195,26 @@ test('a waiting operation is executed here when this member becomes the primary'
   assert.is(a.store.stats().entries, 1)
 })
 
+test('a write that has waited for a failover still gets the whole time for its confirmation', () => {
+  for (const route of ['here', 'b']) {
+    const { a, b, clock } = trio()
+    a.routes.set(SLOT, null)
+    b.routes.set(SLOT, null)
+    for (const member of [a, b]) member.replicas.set(SLOT, 1)
+    const append = a.run(Op.Append, 'k', 'v', { ack: AckMode.Replica })
+    clock.advance(TIMEOUT_MS - 100)
+    a.routes.set(SLOT, route)
+    clock.advance(TIMEOUT_MS / 2 - 100)
+    b.routes.set(SLOT, 'here')
+    clock.advance(TIMEOUT_MS / 4)
+    const [wait] = (route === 'here' ? a : b).awaited
+    assert.is(wait?.timeoutMs, (route === 'here' ? 0.8 : 0.4) * TIMEOUT_MS)
+    wait?.done(true)
+    clock.advance(10)
+    assert.equal(append, { outcome: 'new', times: 1 })
+  }
+})
+
 test('waiting operations are executed in order', () => {
   const { a, clock } = trio()
   a.routes.set(SLOT, null)

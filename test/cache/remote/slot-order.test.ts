@@ -116,9 +116,9 @@ test('an operation that waits behind another one is not sent after its time limi
   all.clock.advance(100)
   assert.equal(
     caller.asked.map(({ state }) => state),
-    ['OUTCOME_UNKNOWN', 'TRY_AGAIN', 'TRY_AGAIN'],
+    ['TRY_AGAIN', 'TRY_AGAIN', 'TRY_AGAIN'],
   )
-  assert.is(all.member('b').written.length, 1, 'only the first one was sent')
+  assert.is(all.member('b').written.length, 0)
 })
 
 /** Transfers the slot between `b` and `c` and breaks links, until it is stopped. */
