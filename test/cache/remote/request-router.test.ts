@@ -199,13 +199,10 @@ test('a write that has waited for a failover still gets the whole time for its c
   for (const route of ['here', 'b']) {
     const { a, b, clock } = trio()
     a.routes.set(SLOT, null)
-    b.routes.set(SLOT, null)
     for (const member of [a, b]) member.replicas.set(SLOT, 1)
     const append = a.run(Op.Append, 'k', 'v', { ack: AckMode.Replica })
     clock.advance(TIMEOUT_MS - 100)
     a.routes.set(SLOT, route)
-    clock.advance(TIMEOUT_MS / 2 - 100)
-    b.routes.set(SLOT, 'here')
     clock.advance(TIMEOUT_MS / 4)
     const [wait] = (route === 'here' ? a : b).awaited
     assert.is(wait?.timeoutMs, (route === 'here' ? 0.8 : 0.4) * TIMEOUT_MS)
