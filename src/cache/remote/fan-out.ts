@@ -105,7 +105,7 @@ export class FanOut {
     this.#unplannedMs = nowMs
     const versions = new Map<string | null, number>()
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const route = this.#context.ownership.route(slot)
+      const route = this.#primaryOf(slot)
       if (route === null) return null
       if (route === 'here') {
         versions.set(null, primaryVersion)
@@ -119,6 +119,13 @@ export class FanOut {
     return this.#plan
   }
 
+  /** Like `route`, but `null` if this member is cut off and only serves reads from its copy. */
+  #primaryOf(slot: number): string | null {
+    const { ownership } = this.#context
+    const route = ownership.route(slot)
+    return route === 'here' && !ownership.isPrimary(slot) ? null : route
+  }
+
   /** The slots that have a primary, by its name. Cached until routes change, or for `REPLAN_MS`. */
   #slotsByPrimary(): ReadonlyMap<string | null, SlotSet> {
     const { clock, ownership } = this.#context
@@ -127,7 +134,7 @@ export class FanOut {
     const slots = new Map<string | null, SlotSet>()
     const empty = (): SlotSet => new SlotSet()
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const route = ownership.route(slot)
+      const route = this.#primaryOf(slot)
       if (route !== null) slots.getOrInsertComputed(route === 'here' ? null : route, empty).add(slot)
     }
     this.#routes = { routeVersion, atMs, slots }
@@ -168,7 +175,10 @@ export class FanOut {
         done(new CacheError('TRY_AGAIN', `not every slot was served by a member within ${forwardTimeoutMs} ms`), null)
     }
     const { bySlot } = question
-    const askBySlot = (open: SlotSet, responses: MemberResponse<Response>[]): void => {
+    let progress: { open: SlotSet; responses: MemberResponse<Response>[] } | undefined
+    const askBySlot = (): void => {
+      progress ??= { open: SlotSet.all(), responses: [] }
+      const { open, responses } = progress
       const shares = [...this.#slotsByPrimary()]
         .map(([name, slots]) => ({ name, slots: slots.copy().retainAll(open) }))
         .filter(({ slots }) => slots.size > 0)
@@ -187,10 +197,11 @@ export class FanOut {
       gather(shares, askShare, (answered) => {
         if (open.size === 0) done(null, responses)
         // A member that refuses may run 0.4.0, which answers only according to a plan.
-        else retry(answered.includes(false) ? attempt : () => askBySlot(open, responses))
+        else if (answered.includes(false)) attempt()
+        else retry(askBySlot)
       })
     }
-    const failed = (): void => retry(bySlot === undefined ? attempt : () => askBySlot(SlotSet.all(), []))
+    const failed = (): void => retry(bySlot === undefined ? attempt : askBySlot)
     const attempt = (): void => {
       const members = this.#makePlan()?.members.filter(({ name }) => isAsked(name))
       if (members === undefined) failed()
