@@ -47,7 +47,7 @@ export class History {
     return Math.ceil((this.#shown * this.#stepMs) / 60_000)
   }
 
-  add({ samples, figures, stepMs, members }: Overview): void {
+  add({ samples, figures, stepMs }: Pick<Overview, 'samples' | 'figures' | 'stepMs'>): void {
     this.#figures = figures
     this.#stepMs = stepMs
     for (const [name, list] of Object.entries(samples)) {
@@ -57,10 +57,12 @@ export class History {
         known.set(sample[0], sample)
         this.#last = Math.max(this.#last, sample[0])
       }
-      for (const step of known.keys()) if (step < this.#last - SAMPLES) known.delete(step)
     }
-    for (const name of this.#members.keys())
-      if (!members.some((member) => member.name === name)) this.#members.delete(name)
+    // The samples of a member that has left stay, because they are not sent again when it returns.
+    for (const [name, known] of this.#members) {
+      for (const step of known.keys()) if (step < this.#last - SAMPLES) known.delete(step)
+      if (known.size === 0) this.#members.delete(name)
+    }
     const first = Math.min(...Array.from(this.#members.values(), (known) => Math.min(...known.keys())))
     this.#shown = Math.max(MIN_SAMPLES, Math.min(SAMPLES, this.#last - first))
   }
