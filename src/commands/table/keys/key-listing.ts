@@ -3,7 +3,7 @@
  *
  * The keys are stored as encoded bulk strings to save memory, and the size of the list is limited.
  * Other clients are served between two pages and, if the filter is slow, within a page. The listing
- * ends if the connection breaks. After a half-close it continues, because the client may still read.
+ * ends if the connection breaks. After a half-close it continues, as the client may still read.
  */
 import type { User } from '../../../access/index.ts'
 import type { ScanQuery } from '../../../cache/cache.ts'
