@@ -158,13 +158,13 @@
     summary: A pod is close to its memory limit.
     runbook_url: storage.md#jackdawmemorynearlimit
     description: "{{ $labels.pod }} uses {{ $value | humanize1024 }}B. At the limit, the kernel kills the process. Writes that are not replicated yet are then lost."
-- alert: JackdawStoreTooLarge
+- alert: JackdawCannotShrink
   expr: max by (pod) (jackdaw_memory_limit_bytes{<selector>} - jackdaw_memory_target_bytes{<selector>}) > 0
   for: 5m
   labels: { severity: warning }
   annotations:
     summary: A member cannot shrink to the lower memory limit of its pod.
-    runbook_url: storage.md#jackdawstoretoolarge
+    runbook_url: storage.md#jackdawcannotshrink
     description: "The entries of {{ $labels.pod }} take {{ $value | humanize1024 }}B too much, and may not be evicted. Writes are refused."
 - alert: JackdawEvictionStorm
   expr: >-

@@ -99,7 +99,7 @@ export class StoreSize {
     this.containerLimitBytes = container.readLimit() ?? this.containerLimitBytes
     const bytes = this.#derivedBytes()
     if (bytes === null || bytes === this.targetBytes) return
-    logger.info({ fromBytes: node.maxMemoryBytes, toBytes: bytes }, 'the memory limit has changed: resizing the store')
+    logger.info({ fromBytes: node.maxMemoryBytes, toBytes: bytes }, 'the memory limit has changed: resizing')
     this.targetBytes = bytes
     this.#hasWarned = false
     this.#step()
@@ -127,7 +127,7 @@ export class StoreSize {
       this.#hasWarned = true
       logger.warn(
         { targetBytes: this.targetBytes },
-        'the store is too large for the memory limit, and nothing may be evicted: writes are refused',
+        'the entries do not fit into the memory limit, and nothing may be evicted: writes are refused',
       )
     }
     if (freeBytes < 0 && allocatedBytes > maxBytes) return 0

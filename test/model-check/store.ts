@@ -307,7 +307,7 @@ function verdictOf({ volumes }: State, answers: readonly Answer[], absent: reado
     absent,
     running: absent,
     mayReturn: (name) => absent.includes(name),
-    isStore: true,
+    refuses: true,
     hasVolumes: volumes !== 'none',
     syncsWrites: volumes === 'always',
   })

@@ -221,7 +221,7 @@ manifest before and disappears, Kubernetes sets it to 1, and all pods but one st
 {{- with .Values.resources -}}{{- with .limits -}}{{- with .memory -}}{{ include "jackdaw.bytes" . }}{{- end -}}{{- end -}}{{- end -}}
 {{- end -}}
 
-{{/* The size of the store, as the server computes it: maxMemoryBytes, else derived from the limit, else 1 GiB. */}}
+{{/* The memory for entries, as the server computes it: maxMemoryBytes, else derived from the limit, else 1 GiB. */}}
 {{- define "jackdaw.storeBytes" -}}
 {{- $limit := include "jackdaw.memoryLimitBytes" . -}}
 {{- if .Values.maxMemoryBytes -}}

@@ -469,7 +469,7 @@ export class Failover {
       running: members.unknownPods(),
       mayReturn: (name) => !hasAnswered(name) && (hasVolumes || mayRun.get(name) === true),
       hasVolumes,
-      isStore: partition === 'refuse',
+      refuses: partition === 'refuse',
       syncsWrites: partition === 'refuse' && store.log?.syncsWrites === true,
       quorum: partition === 'serve' ? view().quorum() : this.#parts.lease.isQuorum(responses.keys()) ? 'most' : 'few',
       isAnyUnknown: silent || members.unknown().length > 0,
@@ -538,8 +538,8 @@ export class Failover {
     if (isPrimarySilent && isServed(slot, known, round)) return 'served'
     const choice =
       partition === 'refuse'
-        ? this.#chooseForStore(slot, all, verdict, circumstances)
-        : this.#chooseForCache(slot, all, verdict, circumstances)
+        ? this.#chooseOrRefuse(slot, all, verdict, circumstances)
+        : this.#chooseAndServe(slot, all, verdict, circumstances)
     if (typeof choice === 'string') return choice
     // If all members are still starting, they have no clients yet. So they can wait up to
     // `startWaitMs` for a silent primary before they give up its entries.
@@ -564,7 +564,7 @@ export class Failover {
     return { known, copy: own?.copy ?? null, hasQuorum, isLost: !isNew && choice.isLost }
   }
 
-  #chooseForStore(slot: number, offers: Offer[], verdict: Verdict, circumstances: Circumstances): Choice | Wait {
+  #chooseOrRefuse(slot: number, offers: Offer[], verdict: Verdict, circumstances: Circumstances): Choice | Wait {
     const { hasVolumes, isAnyUnknown, quorum } = circumstances
     if (verdict.awaited.length > 0 && !this.#forced.has(slot)) return 'absent'
     // A minority may start a new cluster, although it refuses writes. Any other term replaces its
@@ -575,7 +575,7 @@ export class Failover {
     return { offers: hasVolumes ? takeoverCandidates(offers, verdict.set) : offers, isLost: true }
   }
 
-  #chooseForCache(
+  #chooseAndServe(
     slot: number,
     all: (Answer & Offer)[],
     { set, awaited, isWhole }: Verdict,

@@ -35,8 +35,8 @@ export interface Attendance {
   readonly running: readonly string[]
   /** Whether the member has not answered, and its memory or its volume may still have copies. */
   readonly mayReturn: (name: string) => boolean
-  /** In a store, the history with the higher term is the later one, whatever its time. */
-  readonly isStore: boolean
+  /** `partition=refuse`: the history with the higher term is the later one, whatever its time. */
+  readonly refuses: boolean
   readonly hasVolumes: boolean
   /** Whether a crash must not lose a write, which only the primary syncs before it responds. */
   readonly syncsWrites: boolean
@@ -58,8 +58,8 @@ export interface Verdict {
 
 /** `answers` may omit the members that know nothing about the slot. */
 export function judge(answers: readonly Answer[], attendance: Attendance): Verdict {
-  const { absent, hasVolumes, isStore, mayReturn, running, syncsWrites } = attendance
-  const order = isStore ? compareTerms : compareHistories
+  const { absent, hasVolumes, refuses, mayReturn, running, syncsWrites } = attendance
+  const order = refuses ? compareTerms : compareHistories
   const witnesses = answers.filter(({ inSync }) => inSync !== null)
   const set = witnesses.reduce<InSyncSet | null>(
     (latest, { inSync }) => laterSet(latest, inSync as InSyncSet, order),
@@ -67,14 +67,14 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
   )
   // New volumes and new processes look like a new cluster, however many of them have answered.
   if (set === null)
-    return { set, awaited: hasVolumes ? absent : isStore ? running : [], isWhole: false, needsTakeover: false }
+    return { set, awaited: hasVolumes ? absent : refuses ? running : [], isWhole: false, needsTakeover: false }
 
   const holders = answers.filter(
     ({ name, copy }) => set.members.includes(name) && copy !== null && holds(copy, set, order),
   )
   // A replica confirms writes before they are on its volume. After a crash, its restored copy can
   // therefore lack any number of confirmed writes.
-  const mayLag = (since: Since): boolean => syncsWrites || (isStore && since === 'crashed')
+  const mayLag = (since: Since): boolean => syncsWrites || (refuses && since === 'crashed')
   const durable = holders.filter(
     ({ name, copy, since }) => !mayLag(since) || !copy?.isRestored || copy.term.name === name,
   )
@@ -84,7 +84,7 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
   // Rule out that a majority has recorded a later set. Without volumes, a restart forgets the sets,
   // so the caller's quorum must suffice. A store also counts its current members, because it may
   // have grown since this set, and a failing volume would not have recorded that.
-  const hasGrown = isStore && witnesses.length + absent.length > set.voters
+  const hasGrown = refuses && witnesses.length + absent.length > set.voters
   const excludesMajority =
     !hasVolumes || (hasGrown ? witnesses.length > absent.length : 2 * witnesses.length >= set.voters)
   // A missing holder can have gone on without a majority if all these members were known to have
@@ -98,13 +98,13 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
   // A cache waits neither for ever nor for scaled-down pods. So after a stop of all members, any
   // absent one may have started earlier and gone on alone. Only a power cut of a majority is
   // exempt.
-  const excludesEarlyStart = isStore || isAnyRunning || 2 * crashed > witnesses.length + absent.length
+  const excludesEarlyStart = refuses || isAnyRunning || 2 * crashed > witnesses.length + absent.length
 
   const isProven = hasAllWrites && excludesMajority && excludesRemnant && excludesEarlyStart
   const awaited = isProven ? [] : [...new Set([...set.members, ...absent])].filter(mayReturn)
   const isWhole = hasAllWrites && excludesRemnant
   const needsTakeover =
-    isStore && hasVolumes && !isWhole && awaited.length === 0 && !fitsPowerCut(answers, holders, set, syncsWrites)
+    refuses && hasVolumes && !isWhole && awaited.length === 0 && !fitsPowerCut(answers, holders, set, syncsWrites)
   if (needsTakeover) awaited.push(...set.members.filter((name) => !holders.some((holder) => holder.name === name)))
   return { set, awaited, isWhole, needsTakeover }
 }
@@ -135,8 +135,8 @@ function fitsPowerCut(
   // may have recorded nothing at all, and so look new, unless it syncs every write.
   const { source, ms: foundedMs } = last.history
   const knownMs = Math.max(set.ms, ...answers.map(({ copy }) => copy?.position.ms ?? 0))
-  const isNewStore = !syncsWrites && source === null && knownMs - foundedMs <= CURRENT_ON_DISK_MS
-  const hasJustBegun = (isNewStore || !hasNewVolume) && ofPrimary?.term.name !== last.name
+  const isNewCluster = !syncsWrites && source === null && knownMs - foundedMs <= CURRENT_ON_DISK_MS
+  const hasJustBegun = (isNewCluster || !hasNewVolume) && ofPrimary?.term.name !== last.name
   return hasJustBegun && answers.some(({ copy, since }) => since === 'crashed' && isRecent(copy))
 }
 

@@ -26,7 +26,7 @@ function verdict(listed: string, answered: Answered): string {
     absent,
     running: [],
     mayReturn,
-    isStore: true,
+    refuses: true,
     hasVolumes: true,
     syncsWrites: false,
   })
