@@ -36,6 +36,7 @@ import { resized } from './scenarios/resize.ts'
 import { rolledOnManyKeys, rolledOnTheList, rolledUnderWrites } from './scenarios/roll.ts'
 import { scaled } from './scenarios/scale.ts'
 import { scaledToZero } from './scenarios/scale-to-zero.ts'
+import { rolledUnderSearches } from './scenarios/searches.ts'
 import { secured } from './scenarios/security.ts'
 import { installedAsSubchart } from './scenarios/subchart.ts'
 import { twoReleases } from './scenarios/two-releases.ts'
@@ -65,6 +66,7 @@ const SCENARIOS: readonly Scenario[] = [
   resized,
   rolledWithReplicaReads,
   rolledAsStore,
+  ...rolledUnderSearches,
   rolledUnderUpstashClients,
   rolledOnTheList,
   keysWritten,
