@@ -131,7 +131,9 @@ export class Calls implements LinkUser {
    */
   call(name: string, kind: number, body: Buffer, timeoutMs: number, done: CallDone, now: boolean = false): void {
     const dialled = this.#outboxes.get(name)
-    const mayJoin = dialled !== undefined && kind === CallKind.BATCH && timeoutMs > SILENT_MS
+    // A primary may wait for its replicas for nearly half of the timeout, which is no silence.
+    const mayJoin =
+      dialled !== undefined && kind === CallKind.BATCH && timeoutMs > SILENT_MS && timeoutMs / 2 < SILENT_MS
     const outbox = mayJoin ? this.#responding(dialled) : dialled
     const failure = outbox === undefined ? 'unreachable' : outbox.refusal(body.length)
     if (outbox === undefined || failure !== null) {

@@ -453,7 +453,7 @@ test('an urgent call is sent immediately, with all earlier ones', () => {
 })
 
 /** `b` has a connection to `a` too, and makes a call of this kind whenever it serves one of `a`. */
-function crossing(kind: number, generation: number = 1) {
+function crossing(kind: number, generation: number = 1, timeoutMs: number = 5000) {
   const both = pair()
   const { clock, a, b } = both
   const own = new FakeLink(clock, 'a')
@@ -462,7 +462,7 @@ function crossing(kind: number, generation: number = 1) {
   const asked: ReturnType<typeof ask>[] = []
   b.handle(7, (_from, body, respond) => {
     respond?.(body)
-    asked.push(ask(b, 'a', kind, 'batch', 5000))
+    asked.push(ask(b, 'a', kind, 'batch', timeoutMs))
   })
   const first = ask(a, 'b', 7, 'first')
   return { ...both, own, atOwn, asked, first }
@@ -479,8 +479,8 @@ test('a batch joins the responses to the same member, and gets its response ther
   assert.equal([back.sent.length, own.sent.length, back.closed], [1, 1, false])
 })
 
-test('other calls, and batches for another process, stay on the own connection', () => {
-  for (const { clock, own } of [crossing(8), crossing(CallKind.BATCH, 2)]) {
+test('other calls, batches for another process, and batches with a long timeout stay on the own connection', () => {
+  for (const { clock, own } of [crossing(8), crossing(CallKind.BATCH, 2), crossing(CallKind.BATCH, 1, 10_000)]) {
     clock.advance(10)
     assert.is(own.sent.length, 1)
   }
