@@ -30,7 +30,7 @@ const PATTERNS: readonly RegExp[] = [
   /^ERR string exceeds maximum allowed size .* script: /,
   // To its clients, a sharded database is a single Redis, which has no such rules.
   /^ERR (BY and GET options of SORT denied|Script attempted to access a non local key)/,
-  /^ERR This Redis command waits for other members/,
+  /^ERR (This Redis command|SCAN) waits for other members/,
 ]
 
 /** `error` is the text of an error reply, or `null` for any other reply. */

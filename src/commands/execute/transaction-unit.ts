@@ -10,6 +10,7 @@
  * which create one operation at a time. So the number of operations in memory is bounded.
  */
 
+import type { Limits } from '../../cache/cache.ts'
 import { beginEach, worstOf } from '../../cache/many-operations.ts'
 import { copyOutcome, Op, Operation, type Outcome } from '../../cache/operation.ts'
 import { SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
@@ -22,6 +23,7 @@ import { ReplyError } from '../reply-error.ts'
 import { errorOf, type ReplyWriter } from '../reply-writer.ts'
 import type { Session, Watch } from '../session/session.ts'
 import type { SavedOutcome } from '../table/command.ts'
+import { keyAfter } from '../table/key-positions.ts'
 import { CROSS_SLOT, errorText, outcomeBytes } from '../table/outcome-reply.ts'
 import { type AtomicCommands, requirement, slotOfCommand, type UnitCommand, writeOutcome } from './atomic-commands.ts'
 import { CommandReply } from './command-reply.ts'
@@ -88,7 +90,8 @@ export class TransactionUnit {
       session.order.expect(1)
       this.#runTogether(steps, done)
     } else if (!severalSlots) done(fail(steps, new CacheError('CROSS_SLOT', CROSS_SLOT)))
-    else if (this.#watches.length > 0 || steps.some(needsLocks)) this.#runTogether(steps, done)
+    else if (this.#watches.length > 0 || steps.some(needsLocks) || writesAfterLongKey(steps, session.cache.limits))
+      this.#runTogether(steps, done)
     else this.#runBySlot(steps, () => done(null))
   }
 
@@ -283,6 +286,16 @@ function needsLocks(step: Step): boolean {
   const { action } = step.command
   if (action.kind === 'many' && !action.atomic) return false
   return action.kind === 'atomic' || slotOfCommand(step) === null
+}
+
+/** Whether a write follows a key that will be refused. Slot by slot, it would be executed. */
+function writesAfterLongKey(steps: readonly Step[], { maxKeyBytes }: Limits): boolean {
+  const lastWrite = steps.findLastIndex(({ command }) => command.writes)
+  return steps.some(({ command: { row }, args }, at) => {
+    for (let i = keyAfter(row, args, 0); i > 0 && at < lastWrite; i = keyAfter(row, args, i))
+      if (args.length(i) > maxKeyBytes) return true
+    return false
+  })
 }
 
 /** Estimates the number of operations. */

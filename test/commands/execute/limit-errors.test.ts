@@ -60,8 +60,22 @@ test('a command over a size limit stops the later writes, but not the reads', as
     'SORT {a}set BY weight* STORE {a}to',
     "EVAL redis.call('SET','undeclared',1) 1 {a}text",
     "EVAL redis.call('DBSIZE') 1 {a}text",
+    "EVAL redis.call('SCAN',0) 1 {a}text",
   ])
     await check(first, 'DEL {a}source')
+})
+
+test('a key over the limit stops the later writes to other slots too', async () => {
+  const [say] = clients as [Say]
+  const exec = async (...lines: string[]): Promise<string> => {
+    for (const line of ['MULTI', ...lines]) await say(line)
+    return say('EXEC')
+  }
+  for (const first of [`SET {b}${LONG_KEY} 1`, `MSET {a}key 1 {b}${LONG_KEY} 1`]) {
+    await say('SET {a}source 1')
+    assert.match(await exec(first, 'DEL {a}source'), /over the limit of 64/)
+    assert.match(await exec(first, 'EXISTS {a}source'), /over the limit of 64 :1$/)
+  }
 })
 
 test('a command or script that runs out of time stops the later writes', async () => {
