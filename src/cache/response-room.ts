@@ -89,9 +89,14 @@ export function whenRoom(clock: Clock, request: WaitingRequest, bytes: number, b
   const sinceMs = clock.now()
   request.room.wait(bytes, (error) => {
     if (error !== null) request.fail(error)
-    else if (request.requester?.gone === true && clock.now() - sinceMs >= HALF_CLOSE_MS) request.fail(clientGone())
+    else if (isAbandoned(request, clock.now() - sinceMs)) request.fail(clientGone())
     else begin()
   })
+}
+
+/** Whether a request must be dropped after a wait of `waitedMs`, because its client has gone. */
+export function isAbandoned({ requester }: Pick<WaitingRequest, 'requester'>, waitedMs: number): boolean {
+  return requester?.gone === true && waitedMs >= HALF_CLOSE_MS
 }
 
 export function clientGone(): CacheError {

@@ -30,7 +30,6 @@ import type { OperationRunner } from '../execute/operation-runner.ts'
 import { AckMode, type Requester } from '../operation.ts'
 import {
   CONFIRM_SHARE,
-  HALF_CLOSE_MS,
   LOCK_MS,
   MAX_LOCK_WAIT_MS,
   MAX_LOCKED_KEYS,
@@ -41,7 +40,7 @@ import type { Reply } from '../remote/call-parts.ts'
 import { LOCK, type LockedWrite, SPECULATE, UNLOCK } from '../remote/lock-calls.ts'
 import { type CallDone, gather, MemberCalls } from '../remote/member-calls.ts'
 import type { ReplicaReads } from '../replica-reads.ts'
-import { type ResponseRoom, UNKNOWN_BYTES, whenRoom } from '../response-room.ts'
+import { isAbandoned, type ResponseRoom, UNKNOWN_BYTES, whenRoom } from '../response-room.ts'
 import { LockedEntries, LockedRunner } from './locked-entries.ts'
 import type { RemoteCollection } from './remote-collection.ts'
 import { LARGE_VALUES, type LockResponse, type SlotLocks, tooLarge } from './slot-locks.ts'
@@ -166,7 +165,7 @@ export class CrossSlotTransactions {
     const { clock, forwardTimeoutMs, hybrid } = this.#context
     const { request, deadlineMs, entries, keys } = attempt
     const startedMs = clock.now()
-    const abandoned = request.requester?.gone === true && startedMs >= deadlineMs - forwardTimeoutMs + HALF_CLOSE_MS
+    const abandoned = isAbandoned(request, startedMs - (deadlineMs - forwardTimeoutMs))
     // Abort if half of the locks' lifetime has passed. If locks expired during the commit, some
     // primaries might commit while others refuse.
     if (abandoned || startedMs - attempt.lockedMs > LOCK_MS / 2) {

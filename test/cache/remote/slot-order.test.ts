@@ -5,6 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, Op, type Operation, operationRow } from '../../../src/cache/operation.ts'
+import { HALF_CLOSE_MS } from '../../../src/cache/options.ts'
 import { CallKind } from '../../../src/generated/peer.ts'
 import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import { slotOf } from '../../../src/model/slot.ts'
@@ -119,6 +120,23 @@ test('an operation that waits behind another one is not sent after its time limi
     ['TRY_AGAIN', 'TRY_AGAIN', 'TRY_AGAIN'],
   )
   assert.is(all.member('b').written.length, 0)
+})
+
+test('the operations of a client that has gone are not sent after a long wait, but after a short one', () => {
+  for (const [waitMs, written] of [
+    [HALF_CLOSE_MS / 4, 3],
+    [HALF_CLOSE_MS * 2, 0],
+  ] as const) {
+    const all = cluster()
+    all.network.failing.set('b', 'unreachable')
+    const requester = { gone: true }
+    const caller = new OrderedCaller(['1', '2', '3'].map((value) => setOf('k', value, { requester })))
+    caller.ask(all.cache('a'), 3)
+    all.clock.advance(waitMs)
+    all.network.failing.clear()
+    all.clock.advance(1000)
+    assert.equal([caller.done, all.member('b').written.length], [true, written])
+  }
 })
 
 /** Transfers the slot between `b` and `c` and breaks links, until it is stopped. */
