@@ -22,7 +22,7 @@ const PATTERNS: readonly RegExp[] = [
   // RESTORE reports a value that is too large as bad data.
   /^ERR (Bad data format|the value is over the limit of one item per byte)/,
   /^ERR (The script ran for too long|A script with keys of several slots can publish)/,
-  /^ERR (Error running script[^,]*, )?not enough memory/,
+  /^ERR (Error (running|compiling) script.*|user_script:\d+: )?not enough memory/,
   /^ERR (it is too large for one message|a transaction over several slots may have)/,
   /^ERR the \w+ of the transaction are over the limit/,
   /^ERR value is out of range, value must between -1000000 /,

@@ -231,6 +231,7 @@ export class TransactionExecutor {
     } catch (error) {
       if (!(error instanceof ReplyError)) throw error
       this.#steps[index] = { ...step, result: (reply) => reply.error(error.message, error.encoding) }
+      this.#isOverLimit ||= isLimitError(error.message)
       next(true)
     }
   }

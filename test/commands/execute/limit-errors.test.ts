@@ -11,6 +11,7 @@ const test = suite('commands/execute/limit-errors')
 
 const LONG_KEY = `{a}${'k'.repeat(100)}`
 const OVERFLOW = 'SETRANGE {a}text 2000000 x'
+const LONG_TABLE = "local\tt,s={},string.rep('x',2^20);for\ti=1,300\tdo\tt[i]=s\tend;"
 const CAUGHT = "redis.pcall('SETRANGE',KEYS[1],2000000,'x')"
 
 let members: SimulatedResp
@@ -54,6 +55,7 @@ test('a command over a size limit stops the later writes, but not the reads', as
     `KEYS ${'x'.repeat(200)}`,
     `EVAL return(${CAUGHT}) 1 {a}text`,
     "EVAL string.rep('x',2^30) 1 {a}text",
+    ...['table.concat', 'cjson.encode', 'cmsgpack.pack'].map((join) => `EVAL ${LONG_TABLE}${join}(t) 1 {a}text`),
     "EVAL redis.call('LCS','{a}text','{a}text') 0",
     "EVAL redis.call('SETRANGE','{a}text',2000000,'x') 0",
     'SRANDMEMBER {a}set -90000000',
