@@ -28,6 +28,7 @@ const PATTERNS: readonly RegExp[] = [
   /^ERR value is out of range, value must between -1000000 /,
   // Outside a script, the outcome tells this limit from that of Redis, which has the same text.
   /^ERR string exceeds maximum allowed size .* script: /,
+  /^ERR (SWAPDB is not supported|This Redis command is not allowed from script, because)/,
   // To its clients, a sharded database is a single Redis, which has no such rules.
   /^ERR (BY and GET options of SORT denied|Script attempted to access a non local key)/,
   /^ERR (This Redis command|SCAN) waits for other members/,

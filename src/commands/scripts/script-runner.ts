@@ -710,8 +710,9 @@ const DENIED: Readonly<Record<Denial['reason'], string>> = {
 /** Checks that a script may call a command, and reports the call. Throws `ReplyError`. */
 function admitCall(session: Session, command: ResolvedCommand, args: Arguments, readOnly: boolean): void {
   session.server.trace.started(session, command, args, 'lua')
-  if (command.row.flags.includes('noscript') || CHANGES_SESSION.has(command.name))
-    throw new ReplyError('ERR This Redis command is not allowed from script')
+  if (command.row.flags.includes('noscript')) throw new ReplyError('ERR This Redis command is not allowed from script')
+  if (CHANGES_SESSION.has(command.name))
+    throw new ReplyError('ERR This Redis command is not allowed from script, because it changes the connection')
   refuseDenied(session, command, args)
   if (command.reads) rememberKeys(session, command, args)
   if (readOnly && (command.writes || command.publishes))

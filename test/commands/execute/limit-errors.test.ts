@@ -63,6 +63,8 @@ test('a command over a size limit stops the later writes, but not the reads', as
     "EVAL redis.call('SET','undeclared',1) 1 {a}text",
     "EVAL redis.call('DBSIZE') 1 {a}text",
     "EVAL redis.call('SCAN',0) 1 {a}text",
+    "EVAL redis.call('SELECT',1) 1 {a}text",
+    'SWAPDB 0 1',
   ])
     await check(first, 'DEL {a}source')
 })

@@ -113,7 +113,10 @@ test('refusals have the texts of Redis', () =>
     [['SCRIPT', 'LOAD', '#!python\n'], '-ERR Unexpected engine in script shebang: #!python\r\n'],
     [['EVAL', '#!lua flags=x\nreturn 1', '0'], '-ERR Unexpected flag in script shebang: x\r\n'],
     [['EVAL', "return redis.pcall('multi')", '0'], '-ERR This Redis command is not allowed from script\r\n'],
-    [['EVAL', "return redis.pcall('select', 1)", '0'], '-ERR This Redis command is not allowed from script\r\n'],
+    [
+      ['EVAL', "return redis.pcall('select', 1)", '0'],
+      '-ERR This Redis command is not allowed from script, because it changes the connection\r\n',
+    ],
     [
       ['EVAL', "return redis.pcall('client', 'nosuch')", '0'],
       "-ERR Unknown Redis command called from script: subcommand 'nosuch'\r\n",
