@@ -9,7 +9,7 @@ import { LIST, READS, WRITES } from '../targets.ts'
 import { install } from './install.ts'
 
 /** fortio starts before the update and ends after it. */
-const HEAD_START_MS = 5_000
+export const HEAD_START_MS = 5_000
 const UNBOUNDED = 1_000_000
 const ROLL_TIMEOUT_MS = 600_000
 
