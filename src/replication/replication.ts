@@ -519,6 +519,10 @@ export class Replication {
   }
 
   /** Increases with every change of the slots that this member is primary of. */
+  get primarySlots(): SlotSet {
+    return this.#table.primarySlots
+  }
+
   get primaryVersion(): number {
     return this.#table.primaryVersion
   }

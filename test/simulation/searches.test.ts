@@ -6,6 +6,7 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ScanQuery } from '../../src/cache/cache.ts'
+import { MOVING_MS } from '../../src/cache/options.ts'
 import { SCAN } from '../../src/cache/remote/call-table.ts'
 import { CallKind } from '../../src/generated/peer.ts'
 import { NO_BYTES } from '../../src/lib/bytes.ts'
@@ -109,7 +110,27 @@ test('a search ends although no routing table stays current, as during a long se
   scene.close()
 })
 
-test('a search ends beside members of 0.4.0, which refuse a request that names its slots', () => {
+test('during a series of transfers, a search does not begin with a plan, which members would refuse', () => {
+  const scene = new SearchScene(1)
+  const { calls } = scene.first.node
+  const call = calls.call.bind(calls)
+  const asked = { byPlan: 0, bySlot: 0 }
+  calls.call = (to, kind, body, ...rest) => {
+    if (kind === CallKind.SCAN) asked[SCAN.request.decode(Buffer.from(body)).query.slots ? 'bySlot' : 'byPlan']++
+    call(to, kind, body, ...rest)
+  }
+  scene.clock.advance(2 * MOVING_MS)
+  scene.source({ maxStaleMs: 0 })
+  assert.is(asked.bySlot, 0)
+  scene.stop('jackdaw-1', () => {})
+  while (asked.bySlot === 0) scene.source({ maxStaleMs: 0 })
+  const { byPlan } = asked
+  scene.source({ maxStaleMs: 0 })
+  assert.is(asked.byPlan, byPlan)
+  scene.close()
+})
+
+test('a search ends beside members of 0.4.0, which ignore the slots in a request', () => {
   const scene = new SearchScene(1)
   const { calls } = scene.first.node
   const call = calls.call.bind(calls)
@@ -119,8 +140,9 @@ test('a search ends beside members of 0.4.0, which refuse a request that names i
     if (kind !== CallKind.SCAN) return call(to, kind, body, ...rest)
     const { primaryVersion, query } = SCAN.request.decode(Buffer.from(body))
     if (query.slots !== undefined) named++
-    const isRefused = primaryVersion === 0 || scene.clock.now() < untilMs
-    call(to, kind, isRefused ? SCAN.request.encode({ primaryVersion: 2 ** 32, query }) : body, ...rest)
+    const { slots: _ignored, ...known } = query
+    const version = scene.clock.now() < untilMs ? 2 ** 32 : primaryVersion
+    call(to, kind, SCAN.request.encode({ primaryVersion: version, query: known }), ...rest)
   }
   scene.source()
   assert.ok(named > 0)

@@ -88,7 +88,7 @@ export interface ScanPart {
   /** The last key that the member has examined, or `null` if it has no more keys. */
   readonly scannedTo: Buffer | null
   /** The slots that the part covers. Set if the query has `slots`. */
-  readonly slots?: SlotSet
+  readonly slots?: SlotSet | undefined
 }
 
 const scanPart: Codec<ScanPart | null> = {

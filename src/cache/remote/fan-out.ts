@@ -15,26 +15,35 @@ import { CacheError, type Done } from '../../model/errors.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../context.ts'
-import { FAN_OUT_RETRY_MS, REPLAN_MS } from '../options.ts'
+import { FAN_OUT_RETRY_MS, MOVING_MS, REPLAN_MS } from '../options.ts'
 import type { Reply } from './call-parts.ts'
 import type { FanOutCall } from './call-table.ts'
 import { gather, MemberCalls } from './member-calls.ts'
 
 /**
- * The version in a request that names its slots. No table has it, so a member of version 0.4.0,
- * which would ignore the slots, refuses the request.
+ * No routing table has this version. A member of version 0.4.0 ignores the slots in a request, so
+ * it must refuse one that names only some of its slots.
  */
 const NO_VERSION = 0
 
-interface FanOutMember {
+/** The slots of one primary, as far as this member knows. */
+interface Share {
   /** The name of the member to ask, or `null` for this member. */
   readonly name: string | null
+  readonly slots: SlotSet
+  /** The version of the member's routing table if that has exactly `slots`, or `NO_VERSION`. */
   readonly primaryVersion: number
 }
 
-interface FanOutPlan {
-  readonly routeVersion: number
-  readonly members: readonly FanOutMember[]
+interface Routes {
+  readonly version: number
+  /** When the routes were computed, by `Clock.now`. */
+  readonly atMs: number
+  readonly shares: readonly Share[]
+  /** The same as `shares`, or `null` if a slot has no primary or a share has no version. */
+  readonly plan: readonly Share[] | null
+  /** Until then, a plan would probably be refused, because the routes have changed repeatedly. */
+  readonly movingUntilMs: number
 }
 
 /** A question that every member answers for the slots that it is primary of. */
@@ -51,6 +60,7 @@ export interface Question<Query, Response> {
 
 interface BySlot<Query, Response> {
   narrow(query: Query, slots: SlotSet): Query
+  isNarrowed(query: Query): boolean
   /** The slots that the response to a narrowed query covers. `undefined`: all that it named. */
   covered(response: Response): SlotSet | undefined
 }
@@ -64,10 +74,7 @@ export interface MemberResponse<Response> {
 export class FanOut {
   readonly #context: Context
   readonly #calls: MemberCalls
-  #plan: FanOutPlan | null = null
-  #unplannedFor: number | null = null
-  #unplannedMs = 0
-  #routes: { routeVersion: number; atMs: number; slots: Map<string | null, SlotSet> } | null = null
+  #routes: Routes | null = null
 
   constructor(context: Context) {
     this.#context = context
@@ -90,55 +97,29 @@ export class FanOut {
     return question
   }
 
-  /**
-   * Returns the plan: the members to ask. Returns `null` while a slot has no primary or a member's
-   * routing table is missing. A plan is cached until routes change. A `null` result is cached for
-   * at most `REPLAN_MS`.
-   */
-  #makePlan(): FanOutPlan | null {
-    const { routeVersion, primaryVersion } = this.#context.ownership
-    if (this.#plan?.routeVersion === routeVersion) return this.#plan
-    const nowMs = this.#context.clock.now()
-    if (this.#unplannedFor === routeVersion && nowMs - this.#unplannedMs < REPLAN_MS) return null
-    this.#plan = null
-    this.#unplannedFor = routeVersion
-    this.#unplannedMs = nowMs
-    const versions = new Map<string | null, number>()
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const route = this.#primaryOf(slot)
-      if (route === null) return null
-      if (route === 'here') {
-        versions.set(null, primaryVersion)
-        continue
-      }
-      const table = this.#context.ownership.peerPrimaries(route)
-      if (table === undefined || !table.primary.has(slot)) return null
-      versions.set(route, table.primaryVersion)
-    }
-    this.#plan = { routeVersion, members: [...versions].map(([name, version]) => ({ name, primaryVersion: version })) }
-    return this.#plan
-  }
-
-  /** Like `route`, but `null` if this member is cut off and only serves reads from its copy. */
-  #primaryOf(slot: number): string | null {
-    const { ownership } = this.#context
-    const route = ownership.route(slot)
-    return route === 'here' && !ownership.isPrimary(slot) ? null : route
-  }
-
-  /** The slots that have a primary, by its name. Cached until routes change, or for `REPLAN_MS`. */
-  #slotsByPrimary(): ReadonlyMap<string | null, SlotSet> {
+  /** Returns the routes, which are cached until they change. Without a plan, for `REPLAN_MS`. */
+  #currentRoutes(): Routes {
     const { clock, ownership } = this.#context
-    const [{ routeVersion }, atMs] = [ownership, clock.now()]
-    if (this.#routes?.routeVersion === routeVersion && atMs - this.#routes.atMs < REPLAN_MS) return this.#routes.slots
-    const slots = new Map<string | null, SlotSet>()
+    const [last, version, atMs] = [this.#routes, ownership.routeVersion, clock.now()]
+    if (last?.version === version && (last.plan !== null || atMs - last.atMs < REPLAN_MS)) return last
+    const byPrimary = new Map<string, SlotSet>()
     const empty = (): SlotSet => new SlotSet()
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const route = this.#primaryOf(slot)
-      if (route !== null) slots.getOrInsertComputed(route === 'here' ? null : route, empty).add(slot)
+      const route = ownership.route(slot)
+      // A member that is cut off serves reads from its copy, but has no part for those slots.
+      if (route !== null && (route !== 'here' || ownership.isPrimary(slot)))
+        byPrimary.getOrInsertComputed(route, empty).add(slot)
     }
-    this.#routes = { routeVersion, atMs, slots }
-    return slots
+    const shares = Array.from(byPrimary, ([route, slots]): Share => {
+      if (route === 'here') return { name: null, slots, primaryVersion: ownership.primaryVersion }
+      const table = ownership.peerPrimaries(route)
+      return { name: route, slots, primaryVersion: table?.primary.equals(slots) ? table.primaryVersion : NO_VERSION }
+    })
+    const isWhole = shares.reduce((sum, { slots }) => sum + slots.size, 0) === SLOT_COUNT
+    const plan = isWhole && shares.every(({ primaryVersion }) => primaryVersion !== NO_VERSION) ? shares : null
+    const areMoving = last !== null && atMs - last.atMs < MOVING_MS
+    this.#routes = { version, atMs, shares, plan, movingUntilMs: areMoving ? atMs + MOVING_MS : atMs }
+    return this.#routes
   }
 
   /**
@@ -156,7 +137,7 @@ export class FanOut {
     const { clock, forwardTimeoutMs } = this.#context
     const deadlineMs = clock.now() + forwardTimeoutMs
     const askMember = (
-      { name, primaryVersion }: FanOutMember,
+      { name, primaryVersion }: Share,
       asked: (response: MemberResponse<Response> | null) => void,
       sent: Query = query,
     ): void => {
@@ -179,10 +160,9 @@ export class FanOut {
     const askBySlot = (): void => {
       progress ??= { open: SlotSet.all(), responses: [] }
       const { open, responses } = progress
-      const shares = [...this.#slotsByPrimary()]
-        .map(([name, slots]) => ({ name, slots: slots.copy().retainAll(open) }))
-        .filter(({ slots }) => slots.size > 0)
-      const askShare = ({ name, slots }: (typeof shares)[number], asked: (hasAnswered: boolean) => void): void => {
+      const shares = this.#currentRoutes().shares.flatMap((share) => openPart(share, open) ?? [])
+      const askShare = (share: Share, asked: (hasAnswered: boolean) => void): void => {
+        const { name, slots } = share
         const keep = (answer: MemberResponse<Response> | null): void => {
           const covered = answer && (bySlot?.covered(answer.response) ?? slots)
           if (answer && covered?.size) {
@@ -191,26 +171,27 @@ export class FanOut {
           }
           asked(answer !== null)
         }
-        if (isAsked(name)) askMember({ name, primaryVersion: NO_VERSION }, keep, bySlot?.narrow(query, slots))
+        if (isAsked(name)) askMember(share, keep, bySlot?.narrow(query, slots))
         else asked(false)
       }
       gather(shares, askShare, (answered) => {
         if (open.size === 0) done(null, responses)
-        // A member that refuses may run 0.4.0, which answers only according to a plan.
+        // A member that refuses may run 0.4.0, which cannot answer for only some of its slots.
         else if (answered.includes(false)) attempt()
         else retry(askBySlot)
       })
     }
     const failed = (): void => retry(bySlot === undefined ? attempt : askBySlot)
     const attempt = (): void => {
-      const members = this.#makePlan()?.members.filter(({ name }) => isAsked(name))
+      const members = this.#currentRoutes().plan?.filter(({ name }) => isAsked(name))
       if (members === undefined) failed()
       else
         gather(members, askMember, (responses) =>
           responses.every((response) => response !== null) ? done(null, responses) : failed(),
         )
     }
-    attempt()
+    if (bySlot !== undefined && clock.now() < this.#currentRoutes().movingUntilMs) askBySlot()
+    else attempt()
   }
 
   /**
@@ -225,9 +206,16 @@ export class FanOut {
     done: (response: Response | 'refused') => void,
   ): void {
     const { ownership } = this.#context
-    const isBySlot = primaryVersion === NO_VERSION && question.bySlot !== undefined
+    const isBySlot = question.bySlot?.isNarrowed(query) === true
     const isCurrent = (): boolean => (isBySlot || primaryVersion === ownership.primaryVersion) && !ownership.fenced
     if (isCurrent()) question.response(query, (response) => done(isCurrent() ? response : 'refused'))
     else done('refused')
   }
+}
+
+/** Returns the part of a share that is in `open`, or `null` if there is none. */
+function openPart(share: Share, open: SlotSet): Share | null {
+  const slots = share.slots.copy().retainAll(open)
+  if (slots.size === share.slots.size) return share
+  return slots.size === 0 ? null : { name: share.name, slots, primaryVersion: NO_VERSION }
 }

@@ -18,7 +18,6 @@ import { garbage } from '../../lib/garbage.ts'
 import { encodeEntry, keyEndAt, keyStartAt } from '../../model/entry-codec.ts'
 import type { Done } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
-import { SlotSet } from '../../model/slot-set.ts'
 import { PREFIX_BYTES } from '../../model/stored-key.ts'
 import { INDEX_STEPS, type Store } from '../../store/index.ts'
 import type { Scan, ScanPage, ScanQuery } from '../cache.ts'
@@ -51,6 +50,7 @@ export class OrderedScan {
     this.#selections = new Selections(context)
     this.#question = fanOut.serve(SCAN, (query, done) => this.#respond(query, done), {
       narrow: (query, slots) => ({ ...query, slots }),
+      isNarrowed: (query) => query.slots !== undefined,
       covered: (part) => part?.slots,
     })
   }
@@ -98,17 +98,16 @@ export class OrderedScan {
         },
         () => !isClosed,
       )
-    const next: Scan['next'] = (done) =>
-      clock.queue.add(() => {
-        if (isClosed) return
-        if (awaitsPrimary || !this.#reads.mayReadAllHere(maxStaleMs, lastWrittenMs)) {
-          askPrimaries(done)
-          return
-        }
-        const part = this.#work(query, 'copies')
-        if (part === 'busy') clock.after(PART_WAIT_MS, () => deliver([null], done))
-        else deliver([part], done)
-      })
+    const mayReadHere = (): boolean => !awaitsPrimary && this.#reads.mayReadAllHere(maxStaleMs, lastWrittenMs)
+    const readHere = (done: Done<ScanPage>): void => {
+      if (isClosed) return
+      // The copies may have changed while this step was queued.
+      const part = mayReadHere() ? this.#work(query, 'copies') : 'stale'
+      if (part === 'stale') askPrimaries(done)
+      else if (part === 'busy') clock.after(PART_WAIT_MS, () => deliver([null], done))
+      else deliver([part], done)
+    }
+    const next: Scan['next'] = (done) => (mayReadHere() ? clock.queue.add(() => readHere(done)) : askPrimaries(done))
     const close = (): void => {
       isClosed = true
     }
@@ -120,14 +119,17 @@ export class OrderedScan {
     const { clock, forwardTimeoutMs, ownership } = this.#context
     const waitMs = Math.min(PART_WAIT_MS, forwardTimeoutMs / 2)
     const untilMs = clock.now() + waitMs
+    const covered = (): ScanPart['slots'] => query.slots?.copy().retainAll(ownership.primarySlots)
     const step = (): void => {
       const part = this.#work(query, 'primaries')
       if (part === 'busy') clock.after(waitMs, () => done(null))
       else if (part === null && clock.now() < untilMs) clock.queue.add(step)
-      else if (part === null || query.slots === undefined) done(part)
-      else done({ ...part, slots: SlotSet.of([...query.slots].filter((slot) => ownership.isPrimary(slot))) })
+      else done(part && { ...part, slots: covered() })
     }
-    clock.queue.add(step)
+    // A caller with an outdated routing table asks again and again, so this answer must be cheap.
+    const slots = covered()
+    if (slots?.size === 0) done({ entries: NO_BYTES, scannedTo: null, slots })
+    else clock.queue.add(step)
   }
 
   /**
