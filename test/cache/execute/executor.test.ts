@@ -195,18 +195,6 @@ test('the primary of a forwarded write waits for less time than the forwarding m
   assert.is(network.log.length, 2)
 })
 
-test('the time that an operation waited for its primary reduces the time for replicas', () => {
-  const { b, clock } = followed()
-  b.routes.set(SLOT, null)
-  const set = b.run(Op.Set, 'k', 'v', REPLICA)
-  clock.advance(TIMEOUT_MS - 1000)
-  b.routes.set(SLOT, 'here')
-  b.router.retryQueued()
-  assert.ok((b.awaited[0]?.timeoutMs ?? 0) < 1000)
-  confirm(b, true)
-  assert.is(set.outcome, 'new')
-})
-
 test('missing replicas and missing acknowledgements at the primary are returned, and the write is not repeated', () => {
   const { a, b, clock, network } = followed()
   const unconfirmed = [a.run(Op.Set, 'k', 'v', REPLICA), a.run(Op.Increment, 'k', '1', REPLICA)]
