@@ -177,7 +177,7 @@ export class FanOut {
       gather(shares, askShare, (answered) => {
         if (open.size === 0) done(null, responses)
         // A member that refuses may run 0.4.0, which cannot answer for only some of its slots.
-        else if (answered.includes(false)) attempt()
+        else if (answered.includes(false) && clock.now() < deadlineMs) attempt()
         else retry(askBySlot)
       })
     }

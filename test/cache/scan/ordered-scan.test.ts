@@ -507,6 +507,17 @@ test('a scan that a member rejects until the time limit fails with TRY_AGAIN, an
   }
 })
 
+test('a scan that begins while slots move waits only once for a silent member', () => {
+  const cluster = new ScanCluster()
+  cluster.next(cluster.scan())
+  const a = cluster.member('a')
+  a.routeVersion++
+  a.call = (_to, _kind, _body, timeoutMs, done) => void cluster.clock.after(timeoutMs, () => done('lost', null))
+  const before = cluster.clock.now()
+  assert.is(cluster.next(cluster.scan(), 3 * TIMEOUT_MS), 'TRY_AGAIN')
+  assert.is(cluster.clock.now() - before, TIMEOUT_MS)
+})
+
 test('after close, a page in flight is dropped, and no more members are asked', () => {
   const cluster = new ScanCluster()
   for (const key of names(100)) cluster.put(key)
