@@ -518,11 +518,11 @@ export class Replication {
     return this.#table.isPrimary(slot)
   }
 
-  /** Increases with every change of the slots that this member is primary of. */
   get primarySlots(): SlotSet {
     return this.#table.primarySlots
   }
 
+  /** Increases with every change of the slots that this member is primary of. */
   get primaryVersion(): number {
     return this.#table.primaryVersion
   }

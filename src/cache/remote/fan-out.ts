@@ -31,7 +31,7 @@ interface Share {
   /** The name of the member to ask, or `null` for this member. */
   readonly name: string | null
   readonly slots: SlotSet
-  /** The version of the member's routing table if that has exactly `slots`, or `NO_VERSION`. */
+  /** The version of the member's routing table. `NO_VERSION` if a peer's table has other slots. */
   readonly primaryVersion: number
 }
 
