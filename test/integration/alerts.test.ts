@@ -4,8 +4,7 @@
  * Each scrape counts as 30 s, the chart's interval, however little real time has passed. So the
  * scenario lasts long enough for every rule, and its rates do not depend on the machine.
  */
-import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -14,6 +13,7 @@ import * as assert from 'uvu/assert'
 import { PROFILES } from '../../src/config/profiles.ts'
 import type { Overview } from '../../src/observability/overview/overview-types.ts'
 import { type Process, Processes, setPairs } from '../support/processes.ts'
+import { assertQueries, RULES } from '../support/promtool.ts'
 import { missing, skipIf } from '../support/skip.ts'
 import { until } from '../support/until.ts'
 
@@ -25,10 +25,6 @@ const VALUE = 'x'.repeat(4000)
 /** A full cache has at least 3,000 of these values, so it evicts up to half of them in an hour. */
 const WRITES_PER_SCRAPE = 12
 const HOT_KEYS = Array.from({ length: 60 }, (_, i) => `hot-${i}`)
-const RULES = readFileSync(new URL('../../charts/jackdaw/alerts.yaml', import.meta.url), 'utf8')
-  .replaceAll('<selector>', 'pod=~"jackdaw-[0-9]+"')
-  .replaceAll('<backup>', 'cronjob="jackdaw-backup"')
-  .replaceAll('<wanted>', String(NAMES.length))
 
 class MonitoredCluster {
   readonly processes: Processes
@@ -151,20 +147,6 @@ function expectation({ seconds }: { readonly seconds: number }, query: string, .
   return { expr: `group by (alertname) (${query})`, eval_time: `${seconds}s`, exp_samples: samples }
 }
 
-function evaluate(series: readonly object[], expectations: readonly object[]): void {
-  const folder = mkdtempSync(join(tmpdir(), 'jackdaw-rules-'))
-  const interval = `${INTERVAL_SECONDS}s`
-  const tests = [{ interval, input_series: series, promql_expr_test: expectations }]
-  writeFileSync(join(folder, 'rules.yaml'), `groups:\n- name: jackdaw\n  rules:\n${RULES.replace(/^/gm, '  ')}`)
-  writeFileSync(
-    join(folder, 'test.json'),
-    JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: interval, tests }),
-  )
-  const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', 'test.json'], { cwd: folder })
-  rmSync(folder, { recursive: true })
-  assert.is(status, 0, `${stdout}${stderr}`)
-}
-
 for (const profile of Object.keys(PROFILES)) {
   test(`${profile}: no alert fires under ordinary use and a rolling update, but one does for a lost member`, async () => {
     const folder = mkdtempSync(join(tmpdir(), 'jackdaw-alerts-'))
@@ -189,7 +171,7 @@ for (const profile of Object.keys(PROFILES)) {
       await cluster.serve(7)
       const alert = 'alertname="JackdawMemberMissing"'
       expectations.push(expectation(cluster, `ALERTS{alertstate="firing",${alert}}`, `{${alert}}`))
-      evaluate(cluster.series(), expectations)
+      assertQueries(INTERVAL_SECONDS, cluster.series(), expectations)
     } finally {
       await cluster.processes.close()
       rmSync(folder, { recursive: true })
@@ -229,7 +211,10 @@ for (const policy of ['noeviction', 'volatile-lru']) {
         )
       }
       assert.is((await cluster.overview()).advice, null)
-      evaluate(cluster.series(), [warned, firing(cluster.seconds, 'MemoryFillingUp', 'WritesRefused')])
+      assertQueries(INTERVAL_SECONDS, cluster.series(), [
+        warned,
+        firing(cluster.seconds, 'MemoryFillingUp', 'WritesRefused'),
+      ])
     } finally {
       await cluster.processes.close()
     }
@@ -242,7 +227,7 @@ function evaluateSeries(all: Readonly<Record<string, string>>, ...expectations: 
     series: `jackdaw_${name.replace('{', '{pod="jackdaw-0",')}`,
     values,
   }))
-  evaluate(series, expectations)
+  assertQueries(INTERVAL_SECONDS, series, expectations)
 }
 
 test('a node that must not fail raises an alert after 15 minutes', () => {

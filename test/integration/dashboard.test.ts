@@ -3,24 +3,21 @@
  * known load. The increase of each counter during that load counts as its rate per second.
  */
 import '../support/few-slots.ts'
-import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { suite } from 'uvu'
-import * as assert from 'uvu/assert'
 import { SLOT_COUNT } from '../../src/model/slot.ts'
 import { GrpcClient } from '../protocols/grpc/grpc-client.ts'
 import { type Member, Servers } from '../server/harness.ts'
 import { call } from '../support/http-client.ts'
+import { assertQueries } from '../support/promtool.ts'
 import { missing, skipIf } from '../support/skip.ts'
 
 const test = skipIf(missing('promtool'), suite('integration: dashboard'))
 
-const chartFile = (path: string): string =>
-  readFileSync(new URL(`../../charts/jackdaw/${path}`, import.meta.url), 'utf8')
 const PANELS: { title: string; targets: { expr: string; legendFormat?: string }[] }[] = JSON.parse(
-  chartFile('dashboards/jackdaw.json'),
+  readFileSync(new URL('../../charts/jackdaw/dashboards/jackdaw.json', import.meta.url), 'utf8'),
 ).panels
 
 const REDIS = {
@@ -70,6 +67,16 @@ function query(title: string, legend?: string, pod: string = '.*'): string {
   return expr.replace(/\$(\w+)/g, (_, name) => variables[name] ?? '')
 }
 
+/** Asserts the sum of the series that each query returns after half an hour. */
+async function assertSums(members: readonly Member[], expected: readonly [string, number][]): Promise<void> {
+  const expectations = expected.map(([expr, value]) => ({
+    expr: `round(sum(${expr}), 0.125)`,
+    eval_time: '30m',
+    exp_samples: [{ labels: '{}', value }],
+  }))
+  assertQueries(60, (await Promise.all(members.map(seriesOf))).flat(), expectations)
+}
+
 for (const profile of ['cache', 'store']) {
   test(`${profile}: the panels show the load of each protocol, and refused commands raise an alert`, async () => {
     await using servers = new Servers()
@@ -95,24 +102,7 @@ for (const profile of ['cache', 'store']) {
         : [query('Primaries', 'slots', 'jackdaw-1'), SLOT_COUNT],
       ['ALERTS{alertstate="firing",alertname=~"JackdawCommandsRefused|JackdawErrorRateHigh"}', 1],
     ]
-    const tests = [
-      {
-        interval: '1m',
-        input_series: (await Promise.all(members.map(seriesOf))).flat(),
-        promql_expr_test: expected.map(([expr, value]) => ({
-          expr: `round(sum(${expr}), 0.125)`,
-          eval_time: '30m',
-          exp_samples: [{ labels: '{}', value }],
-        })),
-      },
-    ]
-    const rules = chartFile('alerts.yaml')
-      .replace(/<selector>|<backup>/g, 'namespace="caches"')
-      .replaceAll('<wanted>', '3')
-    writeFileSync(`${servers.folder}/rules.yaml`, `groups:\n- name: jackdaw\n  rules:\n${rules.replace(/^/gm, '  ')}`)
-    writeFileSync(`${servers.folder}/test.json`, JSON.stringify({ rule_files: ['rules.yaml'], tests }))
-    const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', 'test.json'], { cwd: servers.folder })
-    assert.is(status, 0, `${stdout}${stderr}`)
+    await assertSums(members, expected)
   })
 }
 
