@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { mock } from 'node:test'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { KeyList } from '../../src/requests/key-facts.ts'
 import { KeySearch } from '../../src/store/indexes/key-search.ts'
 import { GrpcClient } from '../protocols/grpc/grpc-client.ts'
 import { call } from '../support/http-client.ts'
@@ -84,6 +85,20 @@ test('with read-heavy, HTTP and gRPC search the copies, but Redis commands and t
   ] as const)
     assert.is((await cost(request())).members, members, String(request))
   assert.match(String((await call(member.ports.http, '/search?limit=1&max-stale=0')).headers['link']), 'max-stale=0')
+})
+
+test('SEARCH, /search and the console continue after a page that ends with the empty key', async () => {
+  await using servers = new Servers()
+  const { member } = await start(servers)
+  const client = await member.connect()
+  await client.ask('SET', '', 'value').finally(() => client.close())
+  assert.is(await member.ask('SEARCH LIMIT 1'), '*2 $1 - *1 $0')
+  assert.match(await member.ask('SEARCH LIMIT 1 CURSOR -'), /key:1000$/)
+  const first = await call(member.ports.http, '/search?limit=1')
+  assert.equal(JSON.parse(first.text), [''])
+  assert.equal(await member.json(`/${/<(.+)>/.exec(String(first.headers['link']))?.[1]}`), ['key:1000'])
+  const { cursor } = await member.json<KeyList>('/console/keys?limit=1')
+  assert.is((await member.json<KeyList>(`/console/keys?limit=1&cursor=${cursor}`)).keys[0]?.key, 'key:1000')
 })
 
 test.run()

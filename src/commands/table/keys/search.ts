@@ -3,6 +3,7 @@
  * semantics and cursors of `GET /search`.
  */
 import { type Bytes, NO_BYTES } from '../../../lib/bytes.ts'
+import { cursorAfter, keyOfCursor } from '../../../requests/search-cursor.ts'
 import type { Arguments } from '../../arguments.ts'
 import { INVALID_CURSOR, ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
@@ -53,16 +54,14 @@ function limitArgument(args: Arguments, i: number): number {
 }
 
 /**
- * Parses the cursor of SEARCH, which is the last key of the previous page in base64url. An empty
- * cursor starts at the first key. The last page returns an empty cursor too, so a client's loop can
- * start and end with the same value.
+ * Parses the cursor of SEARCH. An empty cursor starts at the first key. The last page returns an
+ * empty cursor too, so a client's loop can start and end with the same value.
  */
 function cursorArgument(args: Arguments, i: number, maxKeyBytes: number): Buffer | null {
   if (args.length(i) === 0) return null
   if (args.length(i) > Math.ceil((maxKeyBytes * 4) / 3)) throw new ReplyError(INVALID_CURSOR)
-  const text = args.text(i, 'latin1')
-  const key = Buffer.from(text, 'base64url')
-  if (key.toString('base64url') !== text) throw new ReplyError(INVALID_CURSOR)
+  const key = keyOfCursor(args.text(i, 'latin1'))
+  if (key === null) throw new ReplyError(INVALID_CURSOR)
   return key
 }
 
@@ -78,7 +77,7 @@ function runSearch(call: Call): void {
     (error, keys) => {
       if (error !== null) return finishWithError(later, error)
       later.reply.array(2)
-      later.reply.text(keys.more && keys.last !== null ? keys.last.toString('base64url') : '')
+      later.reply.text(keys.more && keys.last !== null ? cursorAfter(keys.last) : '')
       keys.write(later.reply)
       later.finish()
     },

@@ -11,6 +11,7 @@ import type { Bytes } from '../../../lib/bytes.ts'
 import { CacheError, type ErrorCode } from '../../../model/errors.ts'
 import { DATABASES } from '../../../model/stored-key.ts'
 import { MAX_TAG_BYTES, MAX_TAGS, tagList } from '../../../model/tags.ts'
+import { keyOfCursor } from '../../../requests/search-cursor.ts'
 import { type EntityTags, parseEntityTags } from './entity-tag.ts'
 import { DURATION_PATTERN, MAX_TTL_MS, parseDurationMs, parseTtlMs, TTL_PATTERN } from './ttl.ts'
 
@@ -183,10 +184,7 @@ export const LIMIT = integerParameter(
   MAX_LIMIT,
 )
 
-/**
- * Returns the parameter `cursor` of a paginated search. A cursor is the last key of the previous
- * page in base64url.
- */
+/** Returns the parameter `cursor` of a paginated search. */
 export function cursorParameter(maxKeyBytes: number): Parameter<Buffer> {
   return {
     name: 'cursor',
@@ -195,8 +193,8 @@ export function cursorParameter(maxKeyBytes: number): Parameter<Buffer> {
     schema: { type: 'string', pattern: '^[A-Za-z0-9_-]+$', maxLength: Math.ceil((maxKeyBytes * 4) / 3) },
     error: 'QUERY_INVALID',
     parse: (text) => {
-      const key = Buffer.from(text, 'base64url')
-      if (key.length === 0 || key.length > maxKeyBytes || key.toString('base64url') !== text) {
+      const key = keyOfCursor(text)
+      if (key === null || key.length > maxKeyBytes) {
         throw new CacheError('QUERY_INVALID', 'cursor must come from the Link header of an earlier response')
       }
       return key

@@ -10,6 +10,7 @@ import { promised } from '../../../cache/promises.ts'
 import { type Entry, NEVER } from '../../../model/entry.ts'
 import { shownType } from '../../../requests/explain-key.ts'
 import type { KeyList, ListedKey } from '../../../requests/key-facts.ts'
+import { cursorAfter } from '../../../requests/search-cursor.ts'
 import type { Exchange } from '../exchange.ts'
 import { JSON_TYPE } from '../request/media-type.ts'
 
@@ -60,7 +61,7 @@ export async function sendKeyList(
     keys: shown,
     count,
     isComplete,
-    cursor: hasMore && last !== undefined ? Buffer.from(last.key).toString('base64url') : null,
+    cursor: hasMore && last !== undefined ? cursorAfter(Buffer.from(last.key)) : null,
     mayWrite: user.mayRun('set') && (user.writesAllKeys || shown.some(({ key }) => user.mayWrite(Buffer.from(key)))),
     databases: query.after == null ? await exchange.cache.sizes() : [],
   }

@@ -11,6 +11,7 @@ import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Entry } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
 import { COMMA } from '../../../requests/json-scanner.ts'
+import { cursorAfter } from '../../../requests/search-cursor.ts'
 import { KEY_NOT_FOUND } from '../../../requests/user-cache.ts'
 import { errorObject } from '../error-response.ts'
 import type { Exchange } from '../exchange.ts'
@@ -317,6 +318,6 @@ function linkTo(exchange: Exchange, cursor: Parameter<Buffer>, key: Buffer): str
     const text = exchange.text(parameter)
     if (text !== null) parameters.set(parameter.name, text)
   }
-  parameters.set(cursor.name, key.toString('base64url'))
+  parameters.set(cursor.name, cursorAfter(key))
   return `<search?${parameters}>; rel="next"`
 }
