@@ -104,6 +104,25 @@ for (const profile of ['cache', 'store']) {
     ]
     await assertSums(members, expected)
   })
+
+  test(`${profile}: requests with several keys count each key, and errors in an HTTP pipeline raise an alert`, async () => {
+    await using servers = new Servers()
+    const members = await servers.cluster(3, [`--profile=${profile}`])
+    const post = (path: string, ...commands: string[]) =>
+      servers.finish(
+        call(members[1].ports.http, path, { body: JSON.stringify(commands.map((text) => text.split(' '))) }),
+      )
+    await post('/pipeline', 'MSET a 1 b 2 c 3', 'MGET a b c missing', 'SET a 1 EX x')
+    await post('/multi-exec', 'INCR a', 'HSET h f v', 'GET b')
+    await servers.finish(call(members[1].ports.http, '/search?prefix=a'))
+    await assertSums(members, [
+      [query('Operations', 'writes'), 5],
+      [query('Operations', 'reads'), 5],
+      [query('Requests by protocol', 'HTTP'), 3],
+      [query('Errors'), 1],
+      ['ALERTS{alertstate="firing",alertname="JackdawCommandsRefused"}', 1],
+    ])
+  })
 }
 
 test.run()

@@ -464,6 +464,7 @@ export class Session implements Requester, ErrorCounter {
     this.server.trace.requests.refusals.add({
       ...describeRefusal(command?.name ?? '', text, source),
       protocol: this.via,
+      isRedisCommand: true,
       clientAddress: this.address,
       clientName: this.name || this.libName,
     })
