@@ -111,6 +111,7 @@ test('a condition, a lease, tags or a body that a route would ignore are rejecte
     ['/keys/k', { method: 'DELETE', headers: { 'if-match': '"1-0-a"' } }, 'request_invalid'],
     ['/incr/k', { method: 'POST', headers: { 'cache-tag': 't' } }, 'request_invalid'],
     ['/get/k', { headers: { 'cache-lease': '10s' } }, 'request_invalid'],
+    ['/get/k', { headers: { 'if-match': '"1-0-a"' } }, 'request_invalid'],
     ['/incr/k', { body: '5' }, 'body_invalid'],
     ['/flush', { body: '{"prefix":"other"}' }, 'body_invalid'],
   ] as const) {

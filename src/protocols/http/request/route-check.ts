@@ -22,10 +22,10 @@ export interface CheckedRoute {
 /**
  * The headers that change the meaning of a read or a write. A request is refused if it has one that
  * its route does not support, because ignoring it would, for example, drop the condition or the
- * tags of a write. `If-Match` and `If-None-Match` are not listed for reads, because browsers and
- * proxies add them on their own.
+ * tags of a write. `If-None-Match` is not listed for reads, because browsers and proxies add it on
+ * their own, and a full response is correct too.
  */
-const READ_HEADERS: readonly Parameter<unknown>[] = [LEASE]
+const READ_HEADERS: readonly Parameter<unknown>[] = [IF_MATCH, LEASE]
 const WRITE_HEADERS: readonly Parameter<unknown>[] = [IF_MATCH, IF_NONE_MATCH, LEASE, LEASE_TOKEN, CACHE_TAG]
 
 const BYTE_ORDER_MARK = Buffer.from('\ufeff')
