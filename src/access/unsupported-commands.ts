@@ -32,7 +32,7 @@ const NAMES: ReadonlySet<string> = new Set([
   ...Object.values(FEATURES).flat(),
   ...words(`
     @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk @vectorset
-    clusterscan delex digest failover hgetdel migrate msetex pfdebug pfselftest psync replconf restore-asking sflush
+    clusterscan digest failover hgetdel migrate msetex pfdebug pfselftest psync replconf restore-asking sflush
     slaveof stralgo sync trimslots waitaof xackdel xcfgset xdelex
   `),
   ...subcommands('client', 'import-source'),
