@@ -29,7 +29,7 @@ export const OVERDRAWN_BYTES = 16 * 1024 * 1024
  * entries (compaction), and not by evicting adjacent entries. Lower: more entries are moved for a
  * large value.
  */
-export const ROOMY_SHARE = 1 / 16
+export const COMPACTION_FREE_SHARE = 1 / 16
 /**
  * If a member is the primary for less than this share of the entries that it stores, it makes space
  * for a large value by moving entries, and not by evicting adjacent ones. Higher: more entries are

@@ -883,10 +883,10 @@ export class SlabStore implements Store {
     const { arena, records } = this.#indexes
     const granules = records.granulesFor(entry)
     const oldGranules = arena.sizeOf(this.#evictor.pinned)
-    const roomy = edit === null ? granules : granules + Math.floor(granules * SPARE_SHARE)
+    const withSpare = edit === null ? granules : granules + Math.floor(granules * SPARE_SHARE)
     const wantsSpare = edit !== null && isPatch(edit) && granules > oldGranules
     let block = edit !== null && granules <= oldGranules ? this.#evictor.pinned : 0
-    if (wantsSpare) block = this.#blockFor(roomy, entry, slot)
+    if (wantsSpare) block = this.#blockFor(withSpare, entry, slot)
     if (block === 0) block = this.#blockFor(granules, entry, slot)
     if (block === 0) return false
     const old = this.#evictor.pinned
@@ -895,7 +895,7 @@ export class SlabStore implements Store {
     else this.#writeEdited(old, block, entry, writer, edit)
     records.setLastAccess(block, mark)
     if (block === old) {
-      arena.shrink(old, roomy)
+      arena.shrink(old, withSpare)
     } else {
       this.#indexes.redirect(old, block)
       arena.free(old)

@@ -37,11 +37,11 @@ import { BlockType } from '../memory/arena.ts'
 import { Compactor } from '../memory/compactor.ts'
 import { GRANULE_BYTES } from '../memory/segments.ts'
 import {
+  COMPACTION_FREE_SHARE,
   EVICTION_SAMPLES,
   EXPECTED_MS,
   FEW_OWN_SHARE,
   RESERVE_SHARE,
-  ROOMY_SHARE,
   TOMBSTONE_SHARE,
 } from '../options.ts'
 import { type DropReason, MAKE_SPACE_BYTES, type StoreOptions } from '../store.ts'
@@ -397,7 +397,7 @@ export class Evictor {
     // The alternative, emptying adjacent blocks, begins by evicting one of those few entries, which
     // may well be a hot key.
     if (this.isShared && this.#samplerOf(this.ownSlots).entries < this.#indexes.entries * FEW_OWN_SHARE) return false
-    return this.freeGranules < arena.chargeOf(granules) + arena.limitGranules * ROOMY_SHARE
+    return this.freeGranules < arena.chargeOf(granules) + arena.limitGranules * COMPACTION_FREE_SHARE
   }
 
   /**
