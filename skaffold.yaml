@@ -11,6 +11,9 @@ build:
     - image: jackdaw
       docker:
         dockerfile: Dockerfile
+  local:
+    # The Dockerfile uses BUILDPLATFORM, which Docker's legacy builder does not set.
+    useBuildkit: true
   tagPolicy:
     inputDigest: {}
 deploy:
