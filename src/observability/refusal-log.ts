@@ -20,7 +20,7 @@ export interface Refusal extends Pick<RefusedCommand, 'protocol' | 'command' | '
   readonly inScript?: boolean
   /**
    * True for a Redis command. In `faults`, it has the protocol `resp` even if it came over HTTP,
-   * because the alerts divide these errors by the number of all Redis commands.
+   * because the alerts divide these errors by the number of executed Redis commands.
    */
   readonly isRedisCommand?: boolean
   readonly isRoutine: boolean
@@ -83,7 +83,8 @@ export class RefusalLog {
   add(refusal: Refusal): void {
     const { protocol, command, code, isRoutine, inScript = false, clientAddress, clientName = '' } = refusal
     this.#count(protocol, refusal.isUnknown ? 'unknown' : command, code)
-    const faults = isRoutine ? undefined : this.#faults.get(refusal.isRedisCommand ? 'resp' : protocol)
+    // If a command makes its script fail, the error of the script counts, and not both.
+    const faults = isRoutine || inScript ? undefined : this.#faults.get(refusal.isRedisCommand ? 'resp' : protocol)
     if (faults !== undefined) faults[SERVER_FAULTS.has(code === 'ERR' ? refusal.reason : code) ? 'server' : 'client']++
     const nowMs = this.#clock.wallMs()
     // Copy the truncated reason, because in V8 a slice would keep the whole text in memory.

@@ -34,7 +34,7 @@ const REDIS = {
   ],
   hits: ['GET s', 'HGET h f', 'LLEN l'],
   others: ['GET missing', 'DEL t', `EVALSHA ${'0'.repeat(40)} 0`],
-  failing: ['SET s 1 EX x', 'DELEX h IFNE x'],
+  failing: ['SET s 1 EX x', 'DELEX h IFNE x', "EVAL return(redis.call('set',KEYS[1],1,'EX','x')) 1 s"],
 }
 
 /** Sends `REDIS` and an unknown command, and a write, a hit and an error in each other protocol. */

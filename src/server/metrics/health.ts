@@ -34,7 +34,7 @@ export function registerHealthMetrics(metrics: Metrics, read: HealthSources): vo
   )
   metrics.counter(
     'jackdaw_errors_total',
-    'Errors of requests and of the commands in scripts, through a fault of the `client` or the `server`. Misses, redirects, failed conditions and the probes of libraries do not count. Redis commands over HTTP count as `resp`.',
+    'Errors that clients have received, through a fault of the `client` or the `server`. Misses, redirects, failed conditions and the probes of libraries do not count. Redis commands over HTTP count as `resp`.',
     read.errors,
     ['protocol', 'fault'],
   )
