@@ -1,6 +1,9 @@
-/** The cursor of `SEARCH` and `/search`: the last key of the previous page in base64url. */
+/** The cursor of `SEARCH` and of HTTP searches: the last key of the previous page in base64url. */
 
-/** Stands for the empty key, because an empty cursor ends a `SEARCH`. It is not valid base64url. */
+/**
+ * Stands for the empty key, because an empty cursor ends a `SEARCH`. A single character of
+ * base64url has only six bits, so it decodes to no bytes.
+ */
 const EMPTY_KEY_CURSOR = '-'
 
 /** Returns the cursor of the page that starts after `key`. The cursor is never empty. */
