@@ -5,8 +5,10 @@
  * streams watches as JSON lines from any known version. It can reject or delay requests, forget its
  * history and stop. It ignores selectors.
  */
+import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import type { AddressInfo, Socket } from 'node:net'
+import type { Socket } from 'node:net'
+import { freePorts } from '../support/free-ports.ts'
 
 export type Kind = 'pods' | 'statefulsets'
 
@@ -60,19 +62,15 @@ export class FakeApiServer {
   }
 
   /** Starts listening. After `down`, it uses the same port. */
-  up(): Promise<void> {
+  async up(): Promise<void> {
+    this.#port ||= (await freePorts(1))[0] as number
     const server = createServer((request, response) => this.#handle(request, response))
     server.on('connection', (socket) => {
       this.#sockets.add(socket)
       socket.on('close', () => this.#sockets.delete(socket))
     })
     this.#server = server
-    return new Promise((resolve) => {
-      server.listen(this.#port, '127.0.0.1', () => {
-        this.#port = (server.address() as AddressInfo).port
-        resolve()
-      })
-    })
+    await once(server.listen(this.#port, '127.0.0.1'), 'listening')
   }
 
   /** Closes all connections and stops listening. */

@@ -93,8 +93,9 @@ test('a member is told when a newer process has its name', async () => {
 
 skipIf(NOT_LINUX, test)('a member finds another one by a DNS name', async () => {
   await using servers = new Servers()
-  const a = await servers.ready(['--name=a', '--host=127.0.0.2'])
-  await servers.start([`--gossip-port=${a.ports.gossip}`, '--discovery=dns', '--dns-name=127.0.0.2'])
+  const samePort = `--gossip-port=${await freePorts(1)}`
+  const a = await servers.ready([samePort, '--name=a', '--host=127.0.0.2'])
+  await servers.start([samePort, '--discovery=dns', '--dns-name=127.0.0.2'])
   await servers.until(() => a.log.join().includes('"member":"jackdaw-0"'))
 })
 

@@ -1,6 +1,7 @@
 /**
- * Free ports of loopback for other processes. They are below the range for outgoing connections
- * (32768 and above), which therefore cannot take them meanwhile.
+ * Free ports of loopback, for other processes and for servers that bind a port twice. They are
+ * below the range for outgoing connections (32768 and above), which therefore cannot take them
+ * meanwhile.
  *
  * The ports are divided into blocks. A test process owns a block by listening on its first port
  * until the process exits, so parallel test processes never choose the same ports.
