@@ -18,6 +18,11 @@ const OOM = {
   clientAddress: '[::1]:5',
 }
 
+function faultsOf(log: RefusalLog): Record<string, number> {
+  const counted = log.faults.filter(({ value }) => value > 0).map(({ labels, value }) => [labels['fault'], value])
+  return Object.fromEntries(counted)
+}
+
 test('a row stays for an hour after its last error, and the metric for ever', () => {
   const clock = new FakeClock()
   const log = new RefusalLog(clock)
@@ -38,8 +43,17 @@ test('the Redis code ERR is a fault of the client, unless the text names one of 
   const log = new RefusalLog(new FakeClock())
   for (const text of ['ERR internal error', failureText('BACKLOG_FULL', Op.Set), 'ERR syntax error'])
     log.add({ ...OOM, ...describeRefusal('set', text, 'command') })
-  const counted = log.faults.filter(({ value }) => value > 0).map(({ labels, value }) => [labels['fault'], value])
-  assert.equal(Object.fromEntries(counted), { client: 1, server: 2 })
+  assert.equal(faultsOf(log), { client: 1, server: 2 })
+})
+
+test('a fault of the server counts as such if a script passes it on, without what the script adds', () => {
+  const log = new RefusalLog(new FakeClock())
+  const full = failureText('BACKLOG_FULL', Op.Copy)
+  const position = `script: ${'a'.repeat(40)}, on @user_script:1.`
+  for (const text of [`${full} ${position}`, `${full} secret`, `ERR secret ${position}`])
+    log.add({ ...OOM, ...describeRefusal('eval', text, 'script') })
+  assert.equal(faultsOf(log), { client: 1, server: 2 })
+  assert.not.match(JSON.stringify(log.rows()), 'secret')
 })
 
 test('a flood of invented commands and names neither grows the log nor displaces a repeated error', () => {

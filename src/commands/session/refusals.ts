@@ -21,6 +21,7 @@ const CODES: ReadonlySet<string> = new Set([
   ...'ASK BUSYGROUP BUSYKEY DENIED EXECABORT INVALIDOBJ MOVED NOGROUP NOPROTO NOSCRIPT NOTBUSY'.split(' '),
   ...'UNBLOCKED WRONGPASS'.split(' '),
 ])
+const SERVER_ERRORS = Object.values(ERRORS).filter(({ http }) => http >= 500)
 /** Clients handle these error codes by themselves, so they indicate no problem. */
 const ROUTINE_CODES: ReadonlySet<string> = new Set(['ASK', 'BUSYGROUP', 'MOVED', 'NOSCRIPT'])
 /**
@@ -71,6 +72,9 @@ export function describeRefusal(
 }
 
 function scriptReason(text: string): string {
+  // The log recognizes a fault of the server by its text, which is fixed and so contains no value.
+  const fault = SERVER_ERRORS.find(({ meaning }) => text.startsWith(`ERR ${meaning}`))
+  if (fault !== undefined) return fault.meaning
   const [, sha, line] = POSITION.exec(text) ?? []
   if (sha !== undefined) return `script ${sha} failed in line ${line}`
   return STOPPED.exec(text)?.[1] ?? 'the script returned an error'
