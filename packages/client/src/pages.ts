@@ -20,7 +20,7 @@ export interface SearchOptions extends WalkOptions {
   readonly suffix?: string | Uint8Array | undefined
   /**
    * Returns only keys that sort after this key. To get the next page, pass the last key of the
-   * previous result.
+   * previous result. An empty value starts at the first key, even if that is the empty key.
    */
   readonly after?: string | Uint8Array | undefined
   /** The maximum number of keys that the whole search returns. */
