@@ -45,16 +45,15 @@ const CAUSES_BY_CODE = new Map<string, WriteRefusalCause>(
   ]),
 )
 
-/**
- * The errors that HTTP reports with a 5xx status, by their codes. The Redis code `ERR` does not
- * tell, so these errors are listed by their text.
- */
-const SERVER_FAULTS: ReadonlySet<string> = new Set(
-  Object.entries(ERRORS)
-    .flatMap(([code, { http, resp, meaning }]) =>
-      http >= 500 ? [publicCode(code as ErrorCode), resp === 'ERR' ? meaning : resp] : [],
-    )
-    .concat('internal error'),
+/** The faults of the server: the errors that HTTP reports with a 5xx status. */
+const SERVER_ERRORS = Object.entries(ERRORS).filter(([, { http }]) => http >= 500)
+/** The texts of the server's faults with the Redis code `ERR`, which clients' faults have too. */
+export const SERVER_FAULT_TEXTS: readonly string[] = [
+  ...SERVER_ERRORS.filter(([, { resp }]) => resp === 'ERR').map(([, { meaning }]) => meaning),
+  'internal error',
+]
+const SERVER_FAULT_CODES: ReadonlySet<string> = new Set(
+  SERVER_ERRORS.flatMap(([code, { resp }]) => [publicCode(code as ErrorCode), resp]),
 )
 
 /** A refused write stays the headline of the console for this long. */
@@ -85,7 +84,7 @@ export class RefusalLog {
     this.#count(protocol, refusal.isUnknown ? 'unknown' : command, code)
     // If a command makes its script fail, the error of the script counts, and not both.
     const faults = isRoutine || inScript ? undefined : this.#faults.get(refusal.isRedisCommand ? 'resp' : protocol)
-    if (faults !== undefined) faults[SERVER_FAULTS.has(code === 'ERR' ? refusal.reason : code) ? 'server' : 'client']++
+    if (faults !== undefined) faults[isServerFault(refusal) ? 'server' : 'client']++
     const nowMs = this.#clock.wallMs()
     // Copy the truncated reason, because in V8 a slice would keep the whole text in memory.
     const reason = Buffer.from(refusal.reason.slice(0, MAX_REASON_CHARS)).toString()
@@ -169,6 +168,10 @@ export class RefusalLog {
 export function sumRefusals(rows: readonly RefusedCommand[]): RefusedCommand[] {
   const groups = Map.groupBy(rows.toSorted(latestFirst), idOf)
   return [...groups.values()].map((group) => group.reduce(merged)).sort((a, b) => b.count - a.count)
+}
+
+function isServerFault({ code, reason }: Refusal): boolean {
+  return code === 'ERR' ? SERVER_FAULT_TEXTS.includes(reason) : SERVER_FAULT_CODES.has(code)
 }
 
 function idOf({ protocol, command, inScript, code, reason, isRoutine }: RefusedCommand): string {

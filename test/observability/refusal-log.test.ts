@@ -50,9 +50,9 @@ test('a fault of the server counts as such if a script passes it on, without wha
   const log = new RefusalLog(new FakeClock())
   const full = failureText('BACKLOG_FULL', Op.Copy)
   const position = `script: ${'a'.repeat(40)}, on @user_script:1.`
-  for (const text of [`${full} ${position}`, `${full} secret`, `ERR secret ${position}`])
-    log.add({ ...OOM, ...describeRefusal('eval', text, 'script') })
-  assert.equal(faultsOf(log), { client: 1, server: 2 })
+  const texts = [`${full} ${position}`, `${full} secret`, `ERR internal error ${position}`, `ERR secret ${position}`]
+  for (const text of texts) log.add({ ...OOM, ...describeRefusal('eval', text, 'script') })
+  assert.equal(faultsOf(log), { client: 1, server: 3 })
   assert.not.match(JSON.stringify(log.rows()), 'secret')
 })
 

@@ -7,7 +7,7 @@
  * separately, with their reasons.
  */
 import { ERRORS } from '../../model/errors.ts'
-import type { Refusal } from '../../observability/refusal-log.ts'
+import { type Refusal, SERVER_FAULT_TEXTS } from '../../observability/refusal-log.ts'
 
 /**
  * Where an error comes from. `command`: the reply of a command. `script`: the reply of a script.
@@ -21,7 +21,6 @@ const CODES: ReadonlySet<string> = new Set([
   ...'ASK BUSYGROUP BUSYKEY DENIED EXECABORT INVALIDOBJ MOVED NOGROUP NOPROTO NOSCRIPT NOTBUSY'.split(' '),
   ...'UNBLOCKED WRONGPASS'.split(' '),
 ])
-const SERVER_ERRORS = Object.values(ERRORS).filter(({ http }) => http >= 500)
 /** Clients handle these error codes by themselves, so they indicate no problem. */
 const ROUTINE_CODES: ReadonlySet<string> = new Set(['ASK', 'BUSYGROUP', 'MOVED', 'NOSCRIPT'])
 /**
@@ -73,8 +72,8 @@ export function describeRefusal(
 
 function scriptReason(text: string): string {
   // The log recognizes a fault of the server by its text, which is fixed and so contains no value.
-  const fault = SERVER_ERRORS.find(({ meaning }) => text.startsWith(`ERR ${meaning}`))
-  if (fault !== undefined) return fault.meaning
+  const fault = SERVER_FAULT_TEXTS.find((start) => text.startsWith(`ERR ${start}`))
+  if (fault !== undefined) return fault
   const [, sha, line] = POSITION.exec(text) ?? []
   if (sha !== undefined) return `script ${sha} failed in line ${line}`
   return STOPPED.exec(text)?.[1] ?? 'the script returned an error'
