@@ -1,12 +1,13 @@
 /** Limits of HTTP connections: their number, idle time and unread responses. */
 import { connect, type Socket } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { HttpServer, HttpServerOptions } from '../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
 import { SteppedClock } from '../../support/fake-clock.ts'
 import { call, raw } from '../../support/http-client.ts'
-import { until } from '../../support/until.ts'
+import { steady, until } from '../../support/until.ts'
 import { httpServer } from './harness.ts'
 
 const test = suite('limits')
@@ -29,6 +30,25 @@ function open(port: number): Promise<Socket> {
     const socket = connect(port, '127.0.0.1', () => resolve(socket))
     socket.on('error', () => {})
   })
+}
+
+/** Sends `request`, and returns all that the server sends until it closes the silent connection. */
+async function sendAndWait(request: string): Promise<string> {
+  const clock = new SteppedClock()
+  const { server, port } = await start({ clock, idleTimeoutMs: 200 })
+  const socket = await open(port)
+  const response = text(socket)
+  socket.write(request)
+  await until(() => server.stats().connections === 1)
+  await steady(() => socket.bytesRead)
+  const receivedBytes = socket.bytesRead
+  clock.advance(199)
+  assert.is(await steady(() => socket.bytesRead), receivedBytes)
+  assert.not(socket.readableEnded)
+  clock.advance(1)
+  const received = await response
+  await server.close(0)
+  return received
 }
 
 test('connections over maxClients are answered with 503, closed and counted', async () => {
@@ -67,13 +87,8 @@ test('a flood of rejected connections is closed without a response, and leaves n
 })
 
 test('a connection is closed after the idle timeout', async () => {
-  const { server, port } = await start({ idleTimeoutMs: 100 })
-  for (const request of [GET, LIVE]) {
-    const startedMs = performance.now()
-    assert.match(await raw(port, request), /^HTTP\/1.1 200 OK\r\n/)
-    assert.ok(performance.now() - startedMs >= 99)
-  }
-  await server.close(0)
+  for (const request of [GET, LIVE]) assert.match(await sendAndWait(request), /^HTTP\/1.1 200 OK\r\n/)
+  assert.is(await sendAndWait(''), '')
 })
 
 test('a connection that is used or waits for a response is not idle', async () => {
@@ -107,12 +122,8 @@ test('a client that does not read a pipeline uses the memory of one response, an
     const socket = await open(port)
     socket.pause()
     socket.write(`GET ${target} HTTP/1.1\r\n${HOST}\r\n`.repeat(100))
-    let executed = -1
-    await until(() => {
-      const still = executed === cache.executed && executed > 0
-      executed = cache.executed
-      return still
-    })
+    await until(() => cache.executed > 0)
+    const executed = await steady(() => cache.executed)
     // The buffers of the kernel hold more than one response and fewer than twenty.
     assert.ok(executed < 20, `${executed} executed`)
     assert.is((await call(port, '/get/k')).text, '"v"')
@@ -140,18 +151,8 @@ test('a scan is streamed in parts of outputBufferLimitBytes, which also limits a
 })
 
 test('an incomplete request is answered with 408 after the timeout', async () => {
-  const { server, port } = await start({ idleTimeoutMs: 200 })
-  assert.match(
-    await raw(port, 'GET /get/k HTTP/1.1\r\nHost'),
-    /^HTTP\/1.1 408 Request Timeout\r\n.*"code":"request_timeout"/s,
-  )
-  assert.match(
-    await raw(port, `POST /set HTTP/1.1\r\n${HOST}Content-Length: 7\r\n\r\n{"a"`),
-    /^HTTP\/1.1 408 Request Timeout\r\n.*"code":"request_timeout"/s,
-  )
-  const unused = await open(port)
-  await new Promise((resolve) => unused.resume().on('close', resolve))
-  await server.close(0)
+  for (const request of ['GET /get/k HTTP/1.1\r\nHost', `POST /set HTTP/1.1\r\n${HOST}Content-Length: 7\r\n\r\n{"a"`])
+    assert.match(await sendAndWait(request), /^HTTP\/1.1 408 Request Timeout\r\n.*"code":"request_timeout"/s)
 })
 
 test.run()

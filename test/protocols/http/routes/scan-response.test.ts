@@ -8,7 +8,7 @@ import { ValueKind } from '../../../../src/model/entry.ts'
 import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../../support/fake-cache.ts'
 import { call, type HttpResponse, raw } from '../../../support/http-client.ts'
-import { until } from '../../../support/until.ts'
+import { steady, until } from '../../../support/until.ts'
 import { httpServer } from '../harness.ts'
 
 interface Context {
@@ -157,14 +157,7 @@ test('a client that does not read pauses the scan, and one that disconnects ends
   const socket = connect(port, '127.0.0.1', () => socket.write('GET / HTTP/1.1\r\nHost: x\r\n\r\n'))
   socket.pause()
   await until(() => cache.pagesServed > 1)
-  let before = -1
-  await until(() => {
-    const still = cache.pagesServed === before
-    before = cache.pagesServed
-    return still
-  })
-  await new Promise((resolve) => setTimeout(resolve, 50))
-  assert.is(cache.pagesServed, before)
+  const before = await steady(() => cache.pagesServed)
   assert.ok(before < 200)
   assert.is(cache.openScans, 1)
   socket.destroy()
