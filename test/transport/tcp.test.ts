@@ -7,6 +7,7 @@ import { parseAddress } from '../../src/lib/address.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { TcpExchanges, type TcpOptions } from '../../src/transport/tcp.ts'
 import { FakeClock } from '../support/fake-clock.ts'
+import { freePorts } from '../support/free-ports.ts'
 import { PATIENCE_MS, until } from '../support/until.ts'
 
 const test = suite('tcp')
@@ -135,9 +136,8 @@ test('a missing response is an error, and a late one is ignored', () =>
   }))
 
 test('a refused connection and an invalid address are asynchronous errors', async () => {
-  const [a, gone] = [await open(), await open()]
-  const address = gone.address()
-  await gone.close()
+  const a = await open()
+  const address = `127.0.0.1:${await freePorts(1)}`
   let synchronous = true
   const refused = ask(a, address, Buffer.from('x')).then((outcome) => {
     assert.not(synchronous)
