@@ -22,6 +22,18 @@ export const NOT_A_FLOAT = 'ERR value is not a valid float'
 export const NO_SUCH_KEY = 'ERR no such key'
 export const INVALID_CURSOR = 'ERR invalid cursor'
 
+/** The start of the error for an `EXEC` that is refused as a whole. The cause follows. */
+export const DISCARDED_BECAUSE = 'EXECABORT Transaction discarded because of: '
+
+/**
+ * Returns the error that has caused the error reply `text`. That is `text` itself, unless `text`
+ * reports a discarded transaction and quotes another error with its code, such as `OOM`.
+ */
+export function causeOf(text: string): string {
+  const quoted = text.startsWith(DISCARDED_BECAUSE) ? text.slice(DISCARDED_BECAUSE.length) : ''
+  return /^[A-Z]+ /.test(quoted) ? quoted : text
+}
+
 /** Returns the arity error. `name` is in lower case, such as `client|kill` for a subcommand. */
 export function wrongNumberOfArguments(name: string): string {
   return `ERR wrong number of arguments for '${name}' command`

@@ -2,6 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Op } from '../../src/cache/operation.ts'
+import { DISCARDED_BECAUSE } from '../../src/commands/reply-error.ts'
 import { describeRefusal } from '../../src/commands/session/refusals.ts'
 import { failureText } from '../../src/commands/table/failure-reply.ts'
 import { RefusalLog } from '../../src/observability/refusal-log.ts'
@@ -54,6 +55,18 @@ test('a fault of the server counts as such if a script passes it on, without wha
   for (const text of texts) log.add({ ...OOM, ...describeRefusal('eval', text, 'script') })
   assert.equal(faultsOf(log), { client: 1, server: 3 })
   assert.not.match(JSON.stringify(log.rows()), 'secret')
+})
+
+test('a transaction that is discarded for lack of memory is a refused write, and no fault of the client', () => {
+  const log = new RefusalLog(new FakeClock())
+  for (const cause of [failureText('OUT_OF_MEMORY', Op.Set), "wrong number of arguments for 'exec' command"])
+    log.add({ ...OOM, ...describeRefusal('exec', DISCARDED_BECAUSE + cause, 'command') })
+  assert.equal(
+    log.rows().map(({ code }) => code),
+    ['OOM', 'EXECABORT'],
+  )
+  assert.equal(faultsOf(log), { client: 1, server: 1 })
+  assert.is(log.refusedWrites.memory, 1)
 })
 
 test('a flood of invented commands and names neither grows the log nor displaces a repeated error', () => {

@@ -11,7 +11,7 @@ import type { Cache } from '../../cache/cache.ts'
 import { Op } from '../../cache/operation.ts'
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { type Arguments, readArguments } from '../arguments.ts'
-import { ReplyError } from '../reply-error.ts'
+import { DISCARDED_BECAUSE, ReplyError } from '../reply-error.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 import { failureText } from '../table/failure-reply.ts'
 import { OPERATION_OVERHEAD_BYTES } from '../table/outcome-reply.ts'
@@ -172,5 +172,5 @@ export class MultiQueue {
 export function execAbortOf(error: unknown): unknown {
   if (!(error instanceof ReplyError)) return error
   const reason = error.message.replace(/^ERR /, '')
-  return new ReplyError(`EXECABORT Transaction discarded because of: ${reason}`, error.encoding)
+  return new ReplyError(DISCARDED_BECAUSE + reason, error.encoding)
 }

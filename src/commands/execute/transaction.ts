@@ -18,7 +18,7 @@ import { SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
 import { isSharded } from '../../model/slot.ts'
 import type { Arguments } from '../arguments.ts'
-import { ReplyError } from '../reply-error.ts'
+import { DISCARDED_BECAUSE, ReplyError } from '../reply-error.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
 import type { Session, Watch } from '../session/session.ts'
 import type { SessionCommand } from '../table/command.ts'
@@ -258,7 +258,7 @@ export class TransactionExecutor {
         const text = errorText(failure, steps[0]?.code ?? Op.Get)
         this.#options.session.answering = this.#command
         const isDiscarded = isExec && failure.code === 'OUT_OF_MEMORY'
-        this.#reply.error(isDiscarded ? `EXECABORT Transaction discarded because of: ${text}` : text)
+        this.#reply.error(isDiscarded ? DISCARDED_BECAUSE + text : text)
       }
       next(failure === null)
     })

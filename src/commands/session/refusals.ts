@@ -8,6 +8,7 @@
  */
 import { ERRORS } from '../../model/errors.ts'
 import { type Refusal, SERVER_FAULT_TEXTS } from '../../observability/refusal-log.ts'
+import { causeOf } from '../reply-error.ts'
 
 /**
  * Where an error comes from. `command`: the reply of a command. `script`: the reply of a script.
@@ -47,14 +48,15 @@ const STOPPED = /^ERR (.+) script: [0-9a-f]{40}$/
 const POSITION = / script: ([0-9a-f]{8})[0-9a-f]{32}, on @user_script:(\d+)\.$/
 
 /**
- * Describes the error reply `text` for the refusal log. `known` is the name of the command, or
+ * Describes the error reply `reply` for the refusal log. `known` is the name of the command, or
  * empty if the command is unknown.
  */
 export function describeRefusal(
   known: string,
-  text: string,
+  reply: string,
   source: ErrorSource,
 ): Omit<Refusal, 'protocol' | 'clientAddress' | 'clientName'> {
+  const text = causeOf(reply)
   const [word = ''] = text.split(' ', 1)
   const code = CODES.has(word) ? word : 'ERR'
   const unknown = source === 'script' ? undefined : UNKNOWN.exec(text)?.[1]

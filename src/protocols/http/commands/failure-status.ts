@@ -4,6 +4,7 @@
  * A fault of the server has a 5xx status, so that alerts and proxies see it. Some proxies repeat
  * any request after a 503, so a command that may have been executed gets 504.
  */
+import { causeOf } from '../../../commands/reply-error.ts'
 import { ERRORS } from '../../../model/errors.ts'
 
 /**
@@ -11,10 +12,10 @@ import { ERRORS } from '../../../model/errors.ts'
  * and the HTTP status for it.
  */
 const SERVER_FAULTS: readonly (readonly [start: string, status: number])[] = [
-  ['-ERR internal error', ERRORS.INTERNAL.http],
+  ['ERR internal error', ERRORS.INTERNAL.http],
   ...Object.values(ERRORS)
     .filter(({ http, resp }) => http >= 500 && resp !== 'ERR')
-    .map(({ http, resp, touched }) => [`-${resp} `, touched === 'no' ? http : 504] as const),
+    .map(({ http, resp, touched }) => [`${resp} `, touched === 'no' ? http : 504] as const),
 ]
 
 /**
@@ -22,5 +23,6 @@ const SERVER_FAULTS: readonly (readonly [start: string, status: number])[] = [
  * a script, because a script can return any error text.
  */
 export function failureStatusOf(reply: Buffer): number {
-  return SERVER_FAULTS.find(([start]) => reply.toString('latin1', 0, start.length) === start)?.[1] ?? 400
+  const cause = causeOf(reply.toString('latin1', 1, reply.indexOf('\r\n')))
+  return SERVER_FAULTS.find(([start]) => cause.startsWith(start))?.[1] ?? 400
 }

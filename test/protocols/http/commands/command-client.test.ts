@@ -182,6 +182,7 @@ test('a fault of the server has a 5xx status, and 503 only if the request can be
     }
     code = 'OUT_OF_MEMORY'
     assert.is(await statusOf('/', ['INCR', 'n']), 507)
+    assert.is(await statusOf('/multi-exec', list('INCR n')), 507)
   })
 })
 
