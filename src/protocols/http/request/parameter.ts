@@ -211,16 +211,16 @@ export const IF_NONE_MATCH = tagsParameter(
   'Execute only if the key has none of these versions. `*`: only if the key does not exist.',
 )
 
-const MAX_AGE = /^max-age(?:=(.*))?$/i
 /**
- * Matches the seconds of `max-age`, with or without quotes. RFC 9111 recommends that recipients
+ * Matches `max-age` and its seconds, with or without quotes. RFC 9111 recommends that recipients
  * accept both.
  */
-const SECONDS = /^("?)(\d+)\1$/
+const MAX_AGE = /^max-age=("?)(\d+)\1$/i
 
 /**
  * The `Cache-Control` header of a write, parsed to the TTL in milliseconds that `max-age` gives, or
- * to `null` without that directive.
+ * to `null` without that directive. A malformed directive that contains `max-age` is an error,
+ * because ignoring it would leave a key that never expires.
  */
 export const CACHE_CONTROL: Parameter<number | null> = {
   name: 'Cache-Control',
@@ -229,14 +229,11 @@ export const CACHE_CONTROL: Parameter<number | null> = {
   schema: { type: 'string' },
   error: 'TTL_INVALID',
   parse: (text) => {
-    for (const directive of text.split(',')) {
-      const age = MAX_AGE.exec(directive.trim())
-      if (age === null) continue
-      const seconds = SECONDS.exec(age[1] ?? '')?.[2]
-      if (seconds === undefined) throw new CacheError('TTL_INVALID', 'max-age must be a whole number of seconds')
-      return parseTtlMs(seconds)
-    }
-    return null
+    const directive = text.split(',').find((each) => /max-age/i.test(each))
+    if (directive === undefined) return null
+    const seconds = MAX_AGE.exec(directive.trim())?.[2]
+    if (seconds !== undefined) return parseTtlMs(seconds)
+    throw new CacheError('TTL_INVALID', 'max-age must be a whole number of seconds, as in "public, max-age=60"')
   },
 }
 

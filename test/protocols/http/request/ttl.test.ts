@@ -73,6 +73,10 @@ test('max-age may be quoted, must be a number, and other directives are ignored'
     'max-age=1.5',
     'max-age=0',
     'max-age=5m',
+    'max-age = 20',
+    'max-age:20',
+    'public; max-age=20',
+    'public max-age=20',
   ]) {
     assert.throws(
       () => CACHE_CONTROL.parse(text),
