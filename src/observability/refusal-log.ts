@@ -47,7 +47,7 @@ const CAUSES_BY_CODE = new Map<string, WriteRefusalCause>(
 
 /** The faults of the server: the errors that HTTP reports with a 5xx status. */
 const SERVER_ERRORS = Object.entries(ERRORS).filter(([, { http }]) => http >= 500)
-/** The texts of the server's faults with the Redis code `ERR`, which clients' faults have too. */
+/** The Redis code `ERR` does not say whose fault an error is, so these are listed by their text. */
 export const SERVER_FAULT_TEXTS: readonly string[] = [
   ...SERVER_ERRORS.filter(([, { resp }]) => resp === 'ERR').map(([, { meaning }]) => meaning),
   'internal error',

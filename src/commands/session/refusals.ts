@@ -48,8 +48,8 @@ const STOPPED = /^ERR (.+) script: [0-9a-f]{40}$/
 const POSITION = / script: ([0-9a-f]{8})[0-9a-f]{32}, on @user_script:(\d+)\.$/
 
 /**
- * Describes the error reply `reply` for the refusal log. `known` is the name of the command, or
- * empty if the command is unknown.
+ * Describes an error reply for the refusal log. `known` is the name of the command, or empty if the
+ * command is unknown.
  */
 export function describeRefusal(
   known: string,
