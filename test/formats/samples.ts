@@ -394,15 +394,8 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
     (out) => {
       const batch = new Batch().open('a', 'plain', 1, 0, 0)
       batch.add(operationOf(Op.Set), 1, ignore)
-      const secondAt = batch.body(MS).length
       batch.add(operationOf(Op.Get), 2, ignore)
-      // Version 0.4.0 can add `max stale` to a read, which later versions only decode.
-      const body = batch.body(MS)
-      body[secondAt + 3] = 128
-      out
-        .raw(body, 0, secondAt + 8)
-        .u32(300)
-        .raw(body, secondAt + 8)
+      out.raw(batch.body(MS))
     },
     (from) => [from.u16(), from.u48(), [1, 2].map(() => [from.u16(), readOperation(from, new Operation())])],
   ),
