@@ -37,7 +37,6 @@ const HAS_ACK = 8
 const HAS_TAGS = 16
 const HAS_COMPARED = 32
 const HAS_FIRST_SENT = 64
-const HAS_MAX_STALE = 128
 /**
  * A bit in an operation's encoded flags. It is set if the message includes a size limit for the
  * operation's result. Without this bit, the limit is `SMALL_RESULT_BYTES`.
@@ -148,11 +147,11 @@ function setArgument(operation: Operation, argument: number): void {
 
 /**
  * Encodes an operation. The encoding ends with the key, the length of the value, and the value,
- * which `Batch.add` relies on. Only members of version 0.4.0 send `max stale`, which is ignored.
+ * which `Batch.add` relies on.
  *
  *     u8 code | u8 present | u8 kind | u16 flags | u8 condition | [flag 0x8000: u32 result limit]
  *     | [1: u8 expiry mode | f64 ms] | [2: stamp | text writer or origin] | [4: u32 argument]
- *     | [32: u32 compared bytes] | [64: u48 first sent] | [128: u32 max stale] | [8: u8 ack]
+ *     | [32: u32 compared bytes] | [64: u48 first sent] | [8: u8 ack]
  *     | [16: u32 length | tags] | u32 length | key | u32 length | value
  */
 export function writeOperation(writer: ByteWriter, operation: Operation): void {
@@ -263,7 +262,6 @@ export function readOperation(reader: ByteReader, operation: Operation): Operati
   if ((present & HAS_ARGUMENT) !== 0) setArgument(operation, reader.u32())
   if ((present & HAS_COMPARED) !== 0) operation.comparedBytes = reader.u32()
   if ((present & HAS_FIRST_SENT) !== 0) operation.firstSentMs = reader.u48()
-  if ((present & HAS_MAX_STALE) !== 0) operation.maxStaleMs = reader.u32()
   if ((present & HAS_ACK) !== 0) operation.ack = reader.u8() === AckMode.All ? AckMode.All : AckMode.Replica
   if ((present & HAS_TAGS) !== 0) decodeTags(reader, operation)
   const keyBytes = reader.u32()

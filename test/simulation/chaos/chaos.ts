@@ -88,7 +88,7 @@ export function chaos(seed: number, options: RunOptions = {}): Outcome {
 function runSeed(seed: number, { print = false, endsEarly = false }: RunOptions): Outcome {
   const plan = planOf(seed)
   const { maxMemoryBytes, evictionPolicy, unshardedDatabases, partition } = plan
-  // Only pipelines use level 1. Its gossip would change the course of the pinned seeds.
+  // The gossip about level 1 would change the course of the pinned seeds.
   const maxFeatureLevel = plan.pipelines ? FEATURE_LEVEL : 0
   const run = cluster({
     nodes: plan.nodes,
