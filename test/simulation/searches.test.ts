@@ -130,25 +130,6 @@ test('during a series of transfers, a search does not begin with a plan, which m
   scene.close()
 })
 
-test('a search ends beside members of 0.4.0, which ignore the slots in a request', () => {
-  const scene = new SearchScene(1)
-  const { calls } = scene.first.node
-  const call = calls.call.bind(calls)
-  const untilMs = scene.clock.now() + 100
-  let named = 0
-  calls.call = (to, kind, body, ...rest) => {
-    if (kind !== CallKind.SCAN) return call(to, kind, body, ...rest)
-    const { primaryVersion, query } = SCAN.request.decode(Buffer.from(body))
-    if (query.slots !== undefined) named++
-    const { slots: _ignored, ...known } = query
-    const version = scene.clock.now() < untilMs ? 2 ** 32 : primaryVersion
-    call(to, kind, SCAN.request.encode({ primaryVersion: version, query: known }), ...rest)
-  }
-  scene.source()
-  assert.ok(named > 0)
-  scene.close()
-})
-
 for (let seed = 1; seed <= rounds(2, 12); seed++) {
   test(`random searches find each key once during a rolling update (seed ${seed})`, () => {
     const scene = new SearchScene(1 + (seed % 2), seed)

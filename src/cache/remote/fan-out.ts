@@ -20,10 +20,7 @@ import type { Reply } from './call-parts.ts'
 import type { FanOutCall } from './call-table.ts'
 import { gather, MemberCalls } from './member-calls.ts'
 
-/**
- * No routing table has this version. A member of version 0.4.0 ignores the slots in a request, so
- * it must refuse one that names only some of its slots.
- */
+/** No routing table has this version. */
 const NO_VERSION = 0
 
 /** The slots of one primary, as far as this member knows. */
@@ -69,6 +66,15 @@ export interface MemberResponse<Response> {
   /** The name of the member that responded, or `null` for this member. */
   readonly name: string | null
   readonly response: Response
+}
+
+/** One call of `FanOut.ask`. */
+interface Inquiry<Query, Response> {
+  readonly question: Question<Query, Response>
+  readonly query: Query
+  readonly isAsked: (name: string | null) => boolean
+  readonly deadlineMs: number
+  readonly done: Done<readonly MemberResponse<Response>[]>
 }
 
 export class FanOut {
@@ -135,63 +141,81 @@ export class FanOut {
     isAsked: (name: string | null) => boolean = () => true,
   ): void {
     const { clock, forwardTimeoutMs } = this.#context
-    const deadlineMs = clock.now() + forwardTimeoutMs
-    const askMember = (
-      { name, primaryVersion }: Share,
-      asked: (response: MemberResponse<Response> | null) => void,
-      sent: Query = query,
-    ): void => {
-      const replied = (response: Reply<Response>): void =>
-        asked(response === 'refused' || response instanceof CacheError ? null : { name, response })
-      if (name === null) this.#respondHere(question, sent, primaryVersion, replied)
-      else {
-        this.#calls.call(name, question.call, { primaryVersion, query: sent }, forwardTimeoutMs, (failure, reply) =>
-          replied(failure === null ? (reply as Reply<Response>) : 'refused'),
-        )
-      }
-    }
-    const retry = (next: () => void): void => {
-      if (clock.now() < deadlineMs) clock.after(FAN_OUT_RETRY_MS, next)
-      else
-        done(new CacheError('TRY_AGAIN', `not every slot was served by a member within ${forwardTimeoutMs} ms`), null)
-    }
+    const inquiry = { question, query, isAsked, deadlineMs: clock.now() + forwardTimeoutMs, done }
     const { bySlot } = question
-    let progress: { open: SlotSet; responses: MemberResponse<Response>[] } | undefined
-    const askBySlot = (): void => {
-      progress ??= { open: SlotSet.all(), responses: [] }
-      const { open, responses } = progress
-      const shares = this.#currentRoutes().shares.flatMap((share) => openPart(share, open) ?? [])
-      const askShare = (share: Share, asked: (hasAnswered: boolean) => void): void => {
-        const { name, slots } = share
-        const keep = (answer: MemberResponse<Response> | null): void => {
-          const covered = answer && (bySlot?.covered(answer.response) ?? slots)
-          if (answer && covered?.size) {
-            open.removeAll(covered)
-            responses.push(answer)
-          }
-          asked(answer !== null)
+    if (bySlot !== undefined && clock.now() < this.#currentRoutes().movingUntilMs) this.#askBySlot(inquiry, bySlot)
+    else this.#askByPlan(inquiry)
+  }
+
+  /** Asks the members of the plan. Unless all of them respond, their responses are dropped. */
+  #askByPlan<Query, Response>(inquiry: Inquiry<Query, Response>): void {
+    const { question, query, isAsked, done } = inquiry
+    const { bySlot } = question
+    const failed = (): void =>
+      this.#retry(inquiry, () => (bySlot === undefined ? this.#askByPlan(inquiry) : this.#askBySlot(inquiry, bySlot)))
+    const shares = this.#currentRoutes().plan?.filter(({ name }) => isAsked(name))
+    if (shares === undefined) {
+      failed()
+      return
+    }
+    gather<Share, MemberResponse<Response> | null>(
+      shares,
+      (share, asked) => this.#askMember(question, query, share, asked),
+      (responses) => (responses.every((response) => response !== null) ? done(null, responses) : failed()),
+    )
+  }
+
+  /** Asks for the slots in `open` until none is left. `responses` cover the other slots. */
+  #askBySlot<Query, Response>(
+    inquiry: Inquiry<Query, Response>,
+    bySlot: BySlot<Query, Response>,
+    open: SlotSet = SlotSet.all(),
+    responses: MemberResponse<Response>[] = [],
+  ): void {
+    const { question, query, isAsked, done } = inquiry
+    const { shares } = this.#currentRoutes()
+    for (const { name, slots } of shares) if (!isAsked(name)) open.removeAll(slots)
+    const openShares = shares
+      .map((share) => ({ ...share, slots: share.slots.copy().retainAll(open) }))
+      .filter(({ slots }) => slots.size > 0)
+    const askShare = (share: Share, asked: () => void): void =>
+      this.#askMember(question, bySlot.narrow(query, share.slots), share, (answer) => {
+        const covered = answer && (bySlot.covered(answer.response) ?? share.slots)
+        if (answer && covered?.size) {
+          open.removeAll(covered)
+          responses.push(answer)
         }
-        if (isAsked(name)) askMember(share, keep, bySlot?.narrow(query, slots))
-        else asked(false)
-      }
-      gather(shares, askShare, (answered) => {
-        if (open.size === 0) done(null, responses)
-        // A member that refuses may run 0.4.0, which cannot answer for only some of its slots.
-        else if (answered.includes(false) && clock.now() < deadlineMs) attempt()
-        else retry(askBySlot)
+        asked()
       })
+    gather<Share, void>(openShares, askShare, () => {
+      if (open.size === 0) done(null, responses)
+      else this.#retry(inquiry, () => this.#askBySlot(inquiry, bySlot, open, responses))
+    })
+  }
+
+  /** Passes `null` to `done` if the member refuses or fails. */
+  #askMember<Query, Response>(
+    question: Question<Query, Response>,
+    query: Query,
+    { name, primaryVersion }: Share,
+    done: (response: MemberResponse<Response> | null) => void,
+  ): void {
+    const replied = (response: Reply<Response>): void =>
+      done(response === 'refused' || response instanceof CacheError ? null : { name, response })
+    if (name === null) this.#respondHere(question, query, primaryVersion, replied)
+    else {
+      const { forwardTimeoutMs } = this.#context
+      this.#calls.call(name, question.call, { primaryVersion, query }, forwardTimeoutMs, (failure, reply) =>
+        replied(failure === null ? (reply as Reply<Response>) : 'refused'),
+      )
     }
-    const failed = (): void => retry(bySlot === undefined ? attempt : askBySlot)
-    const attempt = (): void => {
-      const members = this.#currentRoutes().plan?.filter(({ name }) => isAsked(name))
-      if (members === undefined) failed()
-      else
-        gather(members, askMember, (responses) =>
-          responses.every((response) => response !== null) ? done(null, responses) : failed(),
-        )
-    }
-    if (bySlot !== undefined && clock.now() < this.#currentRoutes().movingUntilMs) askBySlot()
-    else attempt()
+  }
+
+  /** Calls `next` after a pause, or fails the inquiry if its deadline has passed. */
+  #retry<Query, Response>({ deadlineMs, done }: Inquiry<Query, Response>, next: () => void): void {
+    const { clock, forwardTimeoutMs } = this.#context
+    if (clock.now() < deadlineMs) clock.after(FAN_OUT_RETRY_MS, next)
+    else done(new CacheError('TRY_AGAIN', `not every slot was served by a member within ${forwardTimeoutMs} ms`), null)
   }
 
   /**
@@ -211,11 +235,4 @@ export class FanOut {
     if (isCurrent()) question.response(query, (response) => done(isCurrent() ? response : 'refused'))
     else done('refused')
   }
-}
-
-/** Returns the part of a share that is in `open`, or `null` if there is none. */
-function openPart(share: Share, open: SlotSet): Share | null {
-  const slots = share.slots.copy().retainAll(open)
-  if (slots.size === share.slots.size) return share
-  return slots.size === 0 ? null : { name: share.name, slots, primaryVersion: NO_VERSION }
 }

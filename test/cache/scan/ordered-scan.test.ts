@@ -423,26 +423,6 @@ test('a page lacks no key of a slot that has moved without the knowledge of the 
   assert.equal(got, [100])
 })
 
-test('a request for only some slots of a member has no version, so that 0.4.0 refuses it', () => {
-  const cluster = new ScanCluster()
-  cluster.next(cluster.scan())
-  const b = cluster.member('b')
-  const owned = b.primarySlots.size
-  const isPrimary = b.isPrimary.bind(b)
-  b.isPrimary = (slot) => slot % 2 === 0 && isPrimary(slot)
-  b.primaryVersion++
-  const serve = b.handlers.get(SCAN.kind)
-  const versions = new Set<number>()
-  b.handle(SCAN.kind, (from, body, respond) => {
-    const { primaryVersion, query } = SCAN.request.decode(Buffer.from(body))
-    if (query.slots !== undefined && query.slots.size < owned) versions.add(primaryVersion)
-    serve?.(from, body, respond)
-  })
-  cluster.scan().next(() => {})
-  cluster.clock.advance(100)
-  assert.equal([...versions], [0])
-})
-
 test('the scan waits while a slot has no primary', () => {
   const cluster = new ScanCluster()
   const keys = names(100)
