@@ -22,7 +22,7 @@ const POLL_MS = 2_000
 const MIXED_MS = 10_000
 /** A flush also deletes what is written just after it, and a replica's read can be 1 s old. */
 const AFTER_FLUSH_MS = 1_500
-const READS_AND_WRITES = [...READS.parts.slice(2), ...WRITES.parts.slice(1, 3)]
+const REQUESTS = [...READS.parts.slice(2), ...WRITES.parts.slice(1, 3), { path: 'search?prefix=key-0001' }]
 
 export const upgradedFromPrevious: readonly Scenario[] = Object.keys(PROFILES).map((profile) => ({
   name: `an upgrade from the previous release as ${profile} fails no request, can be rolled back, and restores its backup`,
@@ -52,7 +52,7 @@ export const upgradedFromPrevious: readonly Scenario[] = Object.keys(PROFILES).m
         await requireImages(kube, [image, image, image])
         await requireSteady('all pods use the feature level of this build', () => allUse(kube, FEATURE_LEVEL))
       }
-      const load = { ...sideReads(`GET and POST, upgrade as ${profile}`, host), parts: READS_AND_WRITES }
+      const load = { ...sideReads(`GET and POST, upgrade as ${profile}`, host), parts: REQUESTS }
       const updateUnderLoad = () => underLoad(context, load, update)
       await whileClientsAreChecked({ ...context, kube }, updateUnderLoad, kube.name, ['pipelines'])
       note(`keys checked after the upgrade as ${profile}`, await requireKeys(client, 'after the upgrade'))
