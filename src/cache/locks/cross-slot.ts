@@ -328,10 +328,10 @@ export class CrossSlotTransactions {
     gather(byPrimary, commit, (parts) => {
       const results = parts.flat()
       const nowMs = clock.now()
-      // Record a write for every slot of the transaction, so that later reads avoid replicas that
-      // lack it. Slots in which nothing changed are included: after deleting a missing key, the
+      // Record a write for every key of the transaction, so that later reads avoid replicas that
+      // lack it. Keys that have not changed are included: after deleting a missing key, the
       // client must not read an old value of that key from a stale replica.
-      for (const key of request.keys) this.#replicaReads.written(slotOf(key), nowMs)
+      for (const key of request.keys) this.#replicaReads.keyWritten(slotOf(key), key, 0, key.length, nowMs)
       if (results.length > 0 && results.every((result) => result === 'refused'))
         this.#retry(request, attempt.deadlineMs)
       else request.done(errorOf(results))

@@ -120,6 +120,8 @@ export class AtomicRequests {
       bytes: bytesOf(keys),
       timing,
       writes: true,
+      // A script can write undeclared keys of its slot, or flush an unsharded database.
+      writtenKeys: () => null,
       needsDisk: !isReadOnly,
       awaitsReplica: () => this.#executor.functionAwaitsReplica(keys, slot, ack),
       isIdempotent: false,

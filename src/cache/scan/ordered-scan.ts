@@ -58,7 +58,6 @@ export class OrderedScan {
   /** `query` has stored keys. The pages have the keys that clients see. */
   scan({ prefix, suffix, after, values, limit = MAX_PART_ENTRIES, maxStaleMs = 0 }: ScanQuery): Scan {
     const { clock, random } = this.#context
-    const { lastWrittenMs } = this.#reads
     let query: PartQuery = {
       prefix: Buffer.from(prefix),
       suffix: Buffer.from(suffix),
@@ -69,6 +68,7 @@ export class OrderedScan {
       isSmall: values,
       scanId: Math.floor(random.next() * 2 ** 32),
     }
+    const lastWrittenMs = this.#reads.lastWrittenMs(query.prefix, query.suffix, maxStaleMs)
     let isClosed = false
     /** Whether a primary is still working on this page. Its pass must not be left behind. */
     let awaitsPrimary = false

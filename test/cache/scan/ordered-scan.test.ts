@@ -23,7 +23,7 @@ const test = suite('ordered scan')
 const TIMEOUT_MS = 5000
 const NAMES = ['a', 'b', 'c']
 const ALL: ScanQuery = { prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: true }
-const NO_COPIES = { lastWrittenMs: 0, mayReadAllHere: () => false }
+const NO_COPIES = { lastWrittenMs: () => 0, mayReadAllHere: () => false }
 
 class ScanCluster {
   readonly clock = new FakeClock()

@@ -643,7 +643,23 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'replica-before-own-write': {
     consequence: 'a client that accepts replicas misses its own write',
-    rewrites: [{ file: 'cache/replica-reads.ts', find: 'this.#writtenMs[slot] = nowMs', replace: '' }],
+    rewrites: [
+      { file: 'cache/replica-reads.ts', find: 'this.#writtenMs[slot] as number', replace: 'Number.NEGATIVE_INFINITY' },
+    ],
     seed: 3,
+  },
+  'search-before-own-write': {
+    consequence: 'a search that accepts replicas misses a write of its client',
+    rewrites: [{ file: 'cache/replica-reads.ts', find: 'this.#recentWrites.add(key, start, end, nowMs)', replace: '' }],
+    file: 'own-writes.test.ts',
+    test: 'a search sees each kind of write',
+  },
+  'search-before-own-script': {
+    consequence: 'a search that accepts replicas misses a key that a script has written without declaring it',
+    rewrites: [
+      { file: 'cache/remote/atomic-requests.ts', find: 'writtenKeys: () => null', replace: 'writtenKeys: () => keys' },
+    ],
+    file: 'own-writes.test.ts',
+    test: 'a search sees each kind of write',
   },
 }
