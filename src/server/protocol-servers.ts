@@ -8,6 +8,7 @@ import type { AccessControl } from '../access/index.ts'
 import type { Cache } from '../cache/index.ts'
 import type { Options } from '../config/index.ts'
 import { ClientMemory, type ClientMemoryLimits } from '../connections/client-memory.ts'
+import { randomAgeMs } from '../connections/connection-age.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import { type Random, randomBelow } from '../lib/random.ts'
@@ -158,6 +159,7 @@ export class ProtocolServers {
     this.#http = new HttpServer({
       ...common,
       idleTimeoutMs: idleTimeoutMs === 0 ? HTTP_IDLE_MS : idleTimeoutMs,
+      connectionAgeMs: () => randomAgeMs(random),
       commands: this.#resp.commands,
       version,
       ready,
@@ -175,6 +177,7 @@ export class ProtocolServers {
     } satisfies Required<TextServerOptions>)
     this.#grpc = new GrpcServer({
       ...common,
+      connectionAgeMs: () => randomAgeMs(random),
       tls: tls.ports.grpc,
       ready: () => ready().ok,
       observe: observe.grpc,

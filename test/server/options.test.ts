@@ -4,6 +4,8 @@ import { rejects } from 'node:assert/strict'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
+import { Agent } from 'node:http'
+import { connect as connectHttp2 } from 'node:http2'
 import { join } from 'node:path'
 import { mock } from 'node:test'
 import { connect as connectTls } from 'node:tls'
@@ -33,6 +35,29 @@ test('each port has the number of its option, and cluster clients learn it', asy
   assert.equal(ports, Object.fromEntries(names.map((name, i) => [name, numbers[i]])))
   assert.match(await raw(ports.cluster, 'CLUSTER SLOTS\r\nQUIT\r\n'), `a.shop.svc\r\n:${ports.cluster}\r\n`)
   assert.match((await call(ports.http, '/metrics')).text, `admin port (${ports.admin})`)
+})
+
+test('HTTP and gRPC connections end within a minute, and Redis connections stay', async () => {
+  await using servers = new Servers()
+  const member = await servers.ready()
+  const agent = new Agent({ keepAlive: true })
+  const grpc = connectHttp2(`http://127.0.0.1:${member.ports.grpc}`)
+  const redis = await member.connect()
+  const check = { ':method': 'POST', ':path': '/grpc.health.v1.Health/Check', 'content-type': 'application/grpc' }
+  const ask = async (): Promise<unknown[]> => {
+    await once(grpc.request(check).end(Buffer.alloc(5)).resume(), 'close')
+    const { headers } = await call(member.ports.http, '/ready', { agent })
+    return [headers.connection, grpc.closed, String(await redis.ask('PING'))]
+  }
+  try {
+    assert.equal(await ask(), ['keep-alive', false, '+PONG\r\n'])
+    await servers.pass(60_000)
+    assert.equal(await ask(), ['close', true, '+PONG\r\n'])
+  } finally {
+    agent.destroy()
+    grpc.destroy()
+    redis.close()
+  }
 })
 
 test('only the chosen protocols listen', async () => {

@@ -31,6 +31,7 @@ import { callInterceptor } from './call-interceptor.ts'
 import { CallLogins } from './call-logins.ts'
 import { ClusterService } from './cluster-service.ts'
 import { Connections } from './connection.ts'
+import { ageInterceptor } from './connection-ages.ts'
 import { GrpcCounters, type GrpcStats, type ObserveCall } from './grpc-stats.ts'
 import { Health, healthDefinition } from './health.ts'
 import { Listener } from './listener.ts'
@@ -62,6 +63,8 @@ export interface GrpcServerOptions {
    * that a request must still arrive within a default time (`requestDeadlineMs`).
    */
   readonly idleTimeoutMs: number
+  /** Returns the age after which a new connection gets a GOAWAY frame. Default: never. */
+  readonly connectionAgeMs?: () => number
 }
 
 const CACHE_SERVICE = 'jackdaw.cache.v1.Cache'
@@ -120,6 +123,7 @@ export class GrpcServer {
     options.access.onChange(() => logins.renewUsers())
     this.#server = new Server({
       interceptors: [
+        ageInterceptor(clock, options.connectionAgeMs ?? (() => Number.POSITIVE_INFINITY)),
         callInterceptor({
           counters: this.#counters,
           clock,

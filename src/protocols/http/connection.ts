@@ -40,6 +40,8 @@ export interface ConnectionContext {
   readonly endings: HeadEndings
   readonly maxHeadBytes: number
   readonly idleTimeoutMs: number
+  /** Returns the age after which a new connection ends with its next response. Default: never. */
+  readonly connectionAgeMs?: () => number
   readonly counters: { malformedTotal: number }
   /**
    * Returns the request handler for a new connection. The handler is called when the headers of a
@@ -134,6 +136,8 @@ export class HttpConnection implements FlowConnection, ResponseSink {
   /** The times (`Clock.now`) of the last traffic, and of the first byte of the current request. */
   #activeMs: number
   #requestSinceMs = 0
+  /** The time (`Clock.now`) from which a response ends the connection because of its age. */
+  #endMs: number
 
   constructor(accepted: Socket, context: ConnectionContext) {
     this.#flow = new SocketFlow(accepted, this, context)
@@ -144,6 +148,7 @@ export class HttpConnection implements FlowConnection, ResponseSink {
     this.account = this.#flow.account
     this.room = this.account.newRoom()
     this.#activeMs = context.clock.now()
+    this.#endMs = this.#activeMs + (context.connectionAgeMs?.() ?? Number.POSITIVE_INFINITY)
     this.#handle = context.handlerOf(this)
     this.socket.on('end', () => {
       this.#inputEnded = true
@@ -446,6 +451,12 @@ export class HttpConnection implements FlowConnection, ResponseSink {
     // client is still waiting for `100 Continue`, because its next bytes could be either the body
     // or a new request.
     if (state !== 'open' || this.#expectsContinue) this.request.keepAlive = false
+    // A client that pipelines keeps its connection at any age, because a close would drop the
+    // requests that it has already sent. That shows only once the current request is complete.
+    if (this.#parser.state === 'complete') {
+      if (this.#inputBytes > 0) this.#endMs = Number.POSITIVE_INFINITY
+      if (this.#activeMs >= this.#endMs) this.request.keepAlive = false
+    }
     const head = statusLine(status) + this.#headers + lines + endings.get(this.request.keepAlive)
     this.#headers = NO_CACHE_LINE
     return head

@@ -58,6 +58,8 @@ export interface HttpServerOptions {
    * server closes.
    */
   readonly idleTimeoutMs: number
+  /** Returns the age after which a new connection ends with its next response. Default: never. */
+  readonly connectionAgeMs?: () => number
   /** Maximum size of the response that a search or a read of several keys builds in memory. */
   readonly outputBufferLimitBytes: number
 }

@@ -21,7 +21,10 @@ import { ResponseBuffer } from './wire/response-buffer.ts'
 import { HeadEndings } from './wire/response-head.ts'
 
 export interface ListenerOptions
-  extends Pick<ConnectionContext, 'clock' | 'clientMemory' | 'maxHeadBytes' | 'idleTimeoutMs' | 'handlerOf'> {
+  extends Pick<
+    ConnectionContext,
+    'clock' | 'clientMemory' | 'maxHeadBytes' | 'idleTimeoutMs' | 'connectionAgeMs' | 'handlerOf'
+  > {
   readonly logger: Logger
   /** `null` for the port of the probes, which must answer however many clients there are. */
   readonly maxClients: number | null
