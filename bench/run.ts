@@ -21,6 +21,7 @@ import { measureFailovers, measureStops } from './cluster/index.ts'
 import { measureLatency } from './cluster/latency.ts'
 import { measureCapacity } from './gateway/capacity.ts'
 import { measureNeighbours } from './gateway/neighbours.ts'
+import { measureOverload } from './gateway/overload.ts'
 import { measureRoutes } from './gateway/routes.ts'
 import { measureHostile } from './hostile.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
@@ -78,6 +79,10 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | null>>>
 
   async neighbours(plan) {
     return has('wrk') ? measureNeighbours(plan) : null
+  },
+
+  async overload(plan) {
+    return has('wrk') ? measureOverload(plan) : null
   },
 
   async capacity(plan) {
@@ -162,6 +167,7 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   bench: { page: MAIN_PAGE, names: ['resp', 'http'] },
   'bench routes': { page: MAIN_PAGE, names: ['routes'] },
   'bench neighbours': { page: MAIN_PAGE, names: ['neighbours'] },
+  'bench overload': { page: MAIN_PAGE, names: ['overload'] },
   'bench capacity': { page: 'docs/concepts/scaling.md', names: ['capacity'] },
   'bench aside': { page: MAIN_PAGE, names: ['aside'] },
   'bench paced': { page: MAIN_PAGE, names: ['paced'] },

@@ -16,6 +16,8 @@ const LOADS = {
   'searches for 10,000 keys': '/search?prefix=key:00000001',
   'searches by suffix': '/search?suffix=7',
   'imports of 2,000 pairs': setOf(pairsOf(2000)),
+  'imports of 300 pairs': setOf(pairsOf(300)),
+  'pipelines of 900 commands': `/pipeline\t${JSON.stringify(Array.from({ length: 900 }, (_, i) => ['GET', keyOf(i)]))}`,
 }
 
 export async function measureNeighbours({ quick }: Plan): Promise<Section> {
@@ -25,11 +27,14 @@ export async function measureNeighbours({ quick }: Plan): Promise<Section> {
   const warmUp = Array.from({ length: 1000 }, (_, i) => (i % 10 === 0 ? setOf(pairsOf(1, i)) : `/get/${keyOf(i)}`))
   await new Traffic(warmUp).run(pods.all, CONNECTIONS, seconds)
   const rows: string[][] = []
+  let controlMs: number | undefined
   for (const [name, request] of Object.entries(LOADS)) {
     const load = new Traffic([request]).run(pods.all, CONNECTIONS, seconds)
     const [{ requests, bytes }, timesMs] = await Promise.all([load, probe(pods, seconds)])
     const rate = request === '/' ? `${(bytes / seconds / 1e6).toFixed(0)} MB/s` : `${(requests / seconds).toFixed(0)}/s`
-    rows.push([name, median(timesMs).toFixed(1), Math.max(...timesMs).toFixed(0), rate])
+    const medianMs = median(timesMs)
+    controlMs ??= medianMs
+    rows.push([name, medianMs.toFixed(1), (medianMs / controlMs).toFixed(1), Math.max(...timesMs).toFixed(0), rate])
     await pause(2000)
   }
   return {
@@ -37,7 +42,7 @@ export async function measureNeighbours({ quick }: Plan): Promise<Section> {
     text:
       `Three members have 100,000 keys of 100 B. ${3 * CONNECTIONS} connections repeat one request, and one more client ` +
       'reads single keys through all members. Members and load share two cores.',
-    head: ['beside', 'median of a read, ms', 'longest, ms', 'rate of the load'],
+    head: ['beside', 'median of a read, ms', 'divided by the control', 'longest, ms', 'rate of the load'],
     rows,
     notes: [],
   }

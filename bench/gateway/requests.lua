@@ -1,5 +1,5 @@
 -- For wrk: sends the requests in a file in turn. A line is a path, or for a POST a path, a tab and the body.
--- Prints the numbers of responses, of their bytes, and of errors.
+-- Prints the numbers of responses, of their bytes, of those with an error status, and of socket errors.
 -- wrk -s requests.lua <url> -- <file> <index of the first request>
 local requests = {}
 local at
@@ -19,5 +19,5 @@ end
 
 function done(summary)
   local errors = summary.errors
-  print(summary.requests, summary.bytes, errors.connect + errors.read + errors.write + errors.status + errors.timeout)
+  print(summary.requests, summary.bytes, errors.status, errors.connect + errors.read + errors.write + errors.timeout)
 end

@@ -40,11 +40,17 @@ export interface Usage {
   readonly writes: number
 }
 
+interface Outcome {
+  readonly successes: number
+  readonly failures: number
+  readonly bytes: number
+}
+
 export class Traffic {
   readonly #file = join(temporaryFolder('traffic'), 'requests')
   readonly #count: number
 
-  /** Each request is a path, or a result of `setOf`. */
+  /** Each request is a path, or a path, a tab and the body of a POST. */
   constructor(requests: readonly string[]) {
     writeFileSync(this.#file, `${requests.join('\n')}\n`)
     this.#count = requests.length
@@ -52,28 +58,35 @@ export class Traffic {
 
   /** Saturates each server through `connections` connections. Throws if a request fails. */
   async run(servers: readonly ServerProcess[], connections: number, seconds: number): Promise<Usage> {
+    const before = servers.map((server) => ({ server, micros: server.cpuMicros(), writes: writesOf(server) }))
+    const { successes: requests, failures, bytes } = await this.attempt(servers, connections, seconds)
+    if (failures !== 0) throw new Error(`wrk reported ${failures} errors and ${requests} successful requests`)
+    const costs = before.map(({ server, micros }) => (server.cpuMicros() - micros) / requests)
+    return {
+      requests,
+      bytes,
+      cpuMicros: sum(costs),
+      busiestMicros: Math.max(...costs),
+      writes: sum(before.map(({ server, writes }) => writesOf(server) - writes)) / requests,
+    }
+  }
+
+  /** Like `run`, but counts the requests that fail. */
+  async attempt(servers: readonly ServerProcess[], connections: number, seconds: number): Promise<Outcome> {
     const script = join(import.meta.dirname, 'requests.lua')
     const flags = ['-t1', `-c${connections}`, `-d${seconds}s`, `-T${LATE_SECONDS}s`, '-s', script]
-    const before = servers.map((server) => ({ server, micros: server.cpuMicros(), writes: writesOf(server) }))
     const loads = await Promise.all(
       servers.map(async (server, i) => {
         const first = String(Math.floor((this.#count * i) / servers.length))
         const args = [...flags, `http://${HOST}:${portOf(server)}`, '--', this.#file, first]
         const output = await runProgram(programPath('wrk'), args, 1000 * (seconds + LATE_SECONDS))
-        const [requests = 0, bytes = 0, errors] = output.trim().split(/\s/).slice(-3).map(Number)
-        if (errors !== 0) throw new Error(`wrk reported errors: ${output}`)
-        return { requests, bytes }
+        return output.trim().split(/\s/).slice(-4).map(Number)
       }),
     )
-    const requests = sum(loads.map((load) => load.requests))
-    const costs = before.map(({ server, micros }) => (server.cpuMicros() - micros) / requests)
-    return {
-      requests,
-      bytes: sum(loads.map(({ bytes }) => bytes)),
-      cpuMicros: sum(costs),
-      busiestMicros: Math.max(...costs),
-      writes: sum(before.map(({ server, writes }) => writesOf(server) - writes)) / requests,
-    }
+    const [responses = 0, bytes = 0, refused = 0, broken = 0] = [0, 1, 2, 3].map((column) =>
+      sum(loads.map((load) => load[column] ?? Number.NaN)),
+    )
+    return { successes: responses - refused, failures: refused + broken, bytes }
   }
 }
 

@@ -1,0 +1,48 @@
+/**
+ * How much useful work three members do when far more clients ask than they can serve. A server
+ * that sheds load keeps its rate. One that works on requests which then time out falls towards 0.
+ */
+import { setTimeout as pause } from 'node:timers/promises'
+import { DEFAULT_STORE_MIB, Pods } from '../production/pods.ts'
+import type { Section } from '../report.ts'
+import type { Plan } from '../rounds.ts'
+import { fill, pairsOf, setOf, Traffic } from './traffic.ts'
+
+const KEYS = 100_000
+/** For each member. */
+const CALM_CONNECTIONS = 16
+const CONNECTIONS = [300, 1000]
+const RECOVERY_MS = 5000
+const LOADS = {
+  'searches for 1,000 keys': '/search?prefix=key:000000001',
+  'searches by suffix': '/search?suffix=777',
+  'imports of 300 pairs': setOf(pairsOf(300)),
+}
+
+export async function measureOverload({ quick }: Plan): Promise<Section> {
+  const [calmSeconds, seconds] = quick ? [1, 2] : [6, 15]
+  await using pods = await Pods.start(3, DEFAULT_STORE_MIB)
+  await fill(pods.at(0), KEYS)
+  const rows: string[][] = []
+  for (const [name, request] of Object.entries(LOADS)) {
+    const traffic = new Traffic([request])
+    await traffic.run(pods.all, CALM_CONNECTIONS, calmSeconds)
+    const calm = (await traffic.run(pods.all, CALM_CONNECTIONS, calmSeconds)).requests / calmSeconds
+    const row = [name, `${calm.toFixed(0)}/s`]
+    for (const connections of CONNECTIONS) {
+      const { successes, failures } = await traffic.attempt(pods.all, connections, seconds)
+      row.push(`${(successes / seconds / calm).toFixed(2)} (${(failures / seconds).toFixed(0)}/s)`)
+      await pause(RECOVERY_MS)
+    }
+    rows.push(row)
+  }
+  return {
+    title: 'Overload',
+    text:
+      'Three members have 100,000 keys of 100 B, and all connections repeat one request. The rate of successful ' +
+      `responses is divided by that with ${3 * CALM_CONNECTIONS} connections. In parentheses: refused and failed requests.`,
+    head: ['', ...[CALM_CONNECTIONS, ...CONNECTIONS].map((each) => `${(3 * each).toLocaleString('en')} connections`)],
+    rows,
+    notes: [`Keys lost: ${KEYS - (await pods.countKeys())}.`],
+  }
+}
