@@ -96,6 +96,28 @@ export async function loadUntil(
   return summed(target, seconds, reports)
 }
 
+/**
+ * Posts `body` to each URL through `connections` connections, as fast as they are answered. Returns
+ * the number of calls by status, which is -1 for a broken connection or a timeout.
+ */
+export async function flood(
+  settings: Settings,
+  urls: readonly string[],
+  body: string,
+  connections: number,
+  seconds: number,
+  signal: AbortSignal,
+): Promise<LoadResult['codes']> {
+  const args = ['load', '-quiet', '-c', `${connections}`, '-qps', '0', '-t', `${seconds}s`, '-timeout', `${seconds}s`]
+  args.push('-allow-initial-errors', '-json', '-', '-content-type', 'application/json', '-payload', body)
+  // The first call of each connection precedes the duration, and the last one can outlast it.
+  const options = { timeoutMs: (3 * seconds + 30) * 1000, signal }
+  const outputs = await Promise.all(
+    urls.map((url) => runWords(`${settings.loadPrefix} fortio`, [...args, url], options)),
+  )
+  return codesOf(outputs.map((output) => JSON.parse(output) as FortioReport))
+}
+
 /** Throws unless every response was 200 and the number of calls is sufficient. */
 export function requirePerfect(result: LoadResult): void {
   const { name, seconds, wanted, calls, failures, codes } = result
@@ -145,9 +167,7 @@ function summed(
   reports: readonly FortioReport[],
 ): LoadResult {
   const sum = (of: (report: FortioReport) => number) => reports.reduce((total, report) => total + of(report), 0)
-  const codes: Record<string, number> = {}
-  for (const { RetCodes } of reports)
-    for (const [code, count] of Object.entries(RetCodes)) codes[code] = (codes[code] ?? 0) + count
+  const codes = codesOf(reports)
   const buckets = reports.flatMap(({ DurationHistogram: { Data } }) => Data ?? [])
   const calls = sum(({ DurationHistogram: { Count } }) => Count)
   return {
@@ -167,6 +187,13 @@ function summed(
     p999Ms: milliseconds(percentile(buckets, calls * 0.999)),
     maxMs: milliseconds(Math.max(...reports.map(({ DurationHistogram: { Max } }) => Max))),
   }
+}
+
+function codesOf(reports: readonly FortioReport[]): LoadResult['codes'] {
+  const codes: Record<string, number> = {}
+  for (const { RetCodes } of reports)
+    for (const [code, count] of Object.entries(RetCodes)) codes[code] = (codes[code] ?? 0) + count
+  return codes
 }
 
 /** Returns the duration of the call with this rank, interpolated linearly within its bucket. */

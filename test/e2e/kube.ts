@@ -76,6 +76,11 @@ export class Kube {
       .map((name) => name.replace('pod/', ''))
   }
 
+  async addresses(): Promise<readonly string[]> {
+    const output = 'jsonpath={.items[*].status.podIP}'
+    return (await this.kubectl(['get', 'pods', '--selector', this.selector, '--output', output])).trim().split(' ')
+  }
+
   async uid(pod: string): Promise<string> {
     return (await this.kubectl(['get', 'pod', pod, '--output', 'jsonpath={.metadata.uid}'])).trim()
   }
@@ -147,11 +152,7 @@ export class Kube {
    */
   async answers(keys: readonly string[]): Promise<readonly (readonly (string | null)[])[]> {
     const pods = await this.pods()
-    const hosts = (
-      await this.kubectl(['get', 'pods', '--selector', this.selector, '--output', 'jsonpath={.items[*].status.podIP}'])
-    )
-      .trim()
-      .split(' ')
+    const hosts = await this.addresses()
     const script = `
       const { keys, hosts } = JSON.parse(require('node:fs').readFileSync(0, 'utf8'))
       const read = async (host, key) => {
