@@ -103,10 +103,6 @@ export class Database implements Cache {
     return this.#store.hasSpace(this.nowMs)
   }
 
-  get isCongested(): boolean {
-    return this.#cache.isCongested
-  }
-
   get nowMs(): number {
     return this.#hybrid.physicalMs()
   }

@@ -21,10 +21,10 @@
  */
 
 import assert from 'node:assert/strict'
-import { Budget } from '../lib/budget.ts'
 import { type Clock, coalesced } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { ClientGroup } from '../observability/top/top-report.ts'
+import { WorkLimit } from '../requests/work-limit.ts'
 import { ConnectionGate } from './connection-gate.ts'
 import { Room, RoomQueue } from './room-queue.ts'
 import { type Ports, SendQueues } from './send-queues.ts'
@@ -82,7 +82,7 @@ export interface ClientMemoryLimits {
   readonly totalBytes: number
   /** The memory for the open connections themselves, in addition to `totalBytes`. */
   readonly socketBytes?: number
-  /** The memory for executing transactions, in addition to `totalBytes`. Default: as much again. */
+  /** The memory for the work in progress, in addition to `totalBytes`. Default: as much again. */
   readonly executionBytes?: number
 }
 
@@ -92,6 +92,8 @@ export interface ClientMemoryLimits {
  * may still double its input buffer once.
  */
 const PAUSE_SHARE = 1 / 4
+/** The fraction of the budget for the requests that wait in the work limit and can be refused. */
+const WAITING_SHARE = 1 / 2
 /** A connection whose input is at most this fraction of the budget is never paused. */
 const SMALL_INPUT_SHARE = 1 / 2048
 /**
@@ -108,8 +110,7 @@ export class ClientMemory {
   readonly limits: ClientMemoryLimits
   readonly rooms: RoomQueue
   readonly gate: ConnectionGate
-  /** Large transactions wait here for the memory that their execution takes. */
-  readonly executions: Budget
+  readonly work: WorkLimit
   readonly #logger: Logger
   readonly #open = new Set<ClientAccount>()
   /**
@@ -148,7 +149,8 @@ export class ClientMemory {
     this.#logger = logger
     this.rooms = new RoomQueue(this, clock, sendQueues)
     this.gate = new ConnectionGate(limits.socketBytes ?? Number.POSITIVE_INFINITY, clock, logger)
-    this.executions = new Budget(limits.executionBytes ?? limits.totalBytes)
+    const { totalBytes, executionBytes = totalBytes } = limits
+    this.work = new WorkLimit({ executionBytes, waitingBytes: totalBytes * WAITING_SHARE }, clock)
     this.#checkLater = coalesced(clock, TURN.checkMs, () => this.#checkTurn())
   }
 
@@ -231,10 +233,14 @@ export class ClientMemory {
     account.grantedBytes = grantedBytes
   }
 
-  /** Whether the connections that do not have the turn hold too much input. */
+  /**
+   * Whether the connections that do not have the turn hold too much input. The requests that the
+   * work limit can refuse have a share of their own, so they do not slow down other uploads.
+   */
   get #isCrowded(): boolean {
-    const inputBytes = this.inputBytes - (this.#turn?.account.inputBytes ?? 0)
-    return inputBytes > (this.limits.totalBytes - this.#stateBytes) * PAUSE_SHARE
+    const { waitingBytes } = this.work
+    const inputBytes = this.inputBytes - waitingBytes - (this.#turn?.account.inputBytes ?? 0)
+    return inputBytes > (this.limits.totalBytes - waitingBytes - this.#stateBytes) * PAUSE_SHARE
   }
 
   #hasSmallInput({ inputBytes }: ClientAccount): boolean {
@@ -304,14 +310,16 @@ export class ClientMemory {
   /**
    * Returns the connection to evict: the one that uses the most memory. Responses that backpressure
    * has admitted (`grantedBytes`) are not counted. In a tie, returns the connection that has held
-   * memory longest.
+   * memory longest. The connection that has the turn is spared unless it is very large, because
+   * otherwise no request might ever arrive completely.
    */
   #largest(): ClientAccount {
     let largest: ClientAccount | null = null
     let largestBytes = 0
+    const sparedBytes = this.limits.totalBytes * PAUSE_SHARE
     for (const account of this.#holding) {
       const bytes = account.ungrantedBytes
-      if (bytes <= largestBytes) continue
+      if (bytes <= largestBytes || (account === this.#turn?.account && bytes <= sparedBytes)) continue
       largest = account
       largestBytes = bytes
     }

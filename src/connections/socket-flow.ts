@@ -10,6 +10,7 @@
 import type { Socket } from 'node:net'
 import type { Clock } from '../lib/clock.ts'
 import { TimeSlice } from '../lib/time-slice.ts'
+import type { RefusableClient, WorkTicket } from '../requests/work-limit.ts'
 import type { ClientAccount, ClientMemory, InputFlow, MemoryClient } from './client-memory.ts'
 import { type SocketReader, sentBytes } from './shared-read-buffer.ts'
 import { WaitingInput } from './waiting-input.ts'
@@ -37,6 +38,8 @@ export class SocketFlow implements InputFlow {
   /** Input that has arrived while execution was stopped. */
   readonly waiting = new WaitingInput()
   readonly slice: TimeSlice
+  /** The connection's place in the work limit. */
+  readonly ticket: WorkTicket
   /** True while the connection lets other clients run first, and must not execute requests. */
   yielded = false
   /** The time (`Clock.now`) of the last read. */
@@ -44,17 +47,19 @@ export class SocketFlow implements InputFlow {
   readonly #connection: FlowConnection
   readonly #context: FlowContext
   /** True if the last read filled the buffer, so that another may follow in the same turn. */
-  #lastReadFull = false
+  isLastReadFull = false
   #isHeld = false
   #releasedMs = Number.NEGATIVE_INFINITY
   #sentBytes = 0
 
-  constructor(accepted: Socket, connection: FlowConnection, context: FlowContext) {
+  /** If `refusable` is set, the work limit may refuse the connection's requests. */
+  constructor(accepted: Socket, connection: FlowConnection, context: FlowContext, refusable?: RefusableClient) {
     this.#connection = connection
     this.#context = context
     this.slice = new TimeSlice(context.clock)
     this.socket = context.reader.adopt(accepted, (shared, length, isFull) => this.#onRead(shared, length, isFull))
     this.account = context.clientMemory.open(connection, this)
+    this.ticket = context.clientMemory.work.newTicket(refusable)
     this.socket.on('error', ignore)
   }
 
@@ -89,6 +94,26 @@ export class SocketFlow implements InputFlow {
     else clock.soon(() => this.#resume())
   }
 
+  /**
+   * Counts the next request of a pipeline, for a connection that executes one at a time. Returns
+   * false if the request has to wait, and resumes the connection in its turn.
+   */
+  takeTurn(): boolean {
+    const { ticket } = this
+    if (ticket.admits(1)) ticket.finish(ticket.begin(1))
+    else {
+      this.yielded = true
+      ticket.wait(1, () => this.#resume())
+    }
+    return !this.yielded
+  }
+
+  /** Must be called when the connection has closed. */
+  close(): void {
+    this.ticket.close()
+    this.account.close()
+  }
+
   #resume(): void {
     this.yielded = false
     this.slice.begin()
@@ -101,6 +126,11 @@ export class SocketFlow implements InputFlow {
    */
   elapsedMs(sinceMs: number, nowMs: number): number {
     return this.#isHeld ? 0 : nowMs - Math.max(sinceMs, this.#releasedMs)
+  }
+
+  /** How long a request that began to arrive at `sinceMs` was held back by a wait for memory. */
+  delayMs(sinceMs: number): number {
+    return Math.max(0, this.#releasedMs - sinceMs)
   }
 
   /** Whether the client has unread output, and has read some since the last call. */
@@ -116,8 +146,8 @@ export class SocketFlow implements InputFlow {
     this.readMs = clock.now()
     // Consecutive reads in one turn of the event loop share one time slice, so that a fast sender
     // cannot starve other connections.
-    if (!this.#lastReadFull) this.slice.begin(this.readMs)
-    this.#lastReadFull = isFull
+    if (!this.isLastReadFull) this.slice.begin(this.readMs)
+    this.isLastReadFull = isFull
     if (clientMemory.gate.isInBurst && !this.yielded) this.defer()
     this.#connection.receive(shared, length)
   }

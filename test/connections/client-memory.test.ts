@@ -10,7 +10,7 @@ import { GrpcServer } from '../../src/protocols/grpc/index.ts'
 import { TextServer } from '../../src/protocols/text/index.ts'
 import { httpServer } from '../protocols/http/harness.ts'
 import { accessWith } from '../support/access.ts'
-import { clientMemory, NO_FLOW } from '../support/client-memory.ts'
+import { clientMemory, NO_FLOW, withTimersOf } from '../support/client-memory.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'
@@ -218,7 +218,7 @@ async function flood(
 }
 
 test('RESP: clients with half a value receive an error and are closed', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT }, stepped)
+  const memory = clientMemory({ totalBytes: LIMIT }, withTimersOf(stepped))
   const server = respClient({ cache: localCache().cache, clientMemory: memory })
   open.push(server)
   const port = await server.listen('127.0.0.1', 0)
@@ -233,7 +233,7 @@ test('RESP: clients with half a value receive an error and are closed', async ()
 })
 
 test('RESP: commands queued by MULTI count, and are released after the transaction', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT }, stepped)
+  const memory = clientMemory({ totalBytes: LIMIT }, withTimersOf(stepped))
   const server = respClient({ cache: localCache().cache, clientMemory: memory })
   open.push(server)
   const port = await server.listen('127.0.0.1', 0)
@@ -254,7 +254,7 @@ test('RESP: commands queued by MULTI count, and are released after the transacti
 
 for (const command of ['SUBSCRIBE', 'PSUBSCRIBE', 'WATCH']) {
   test(`RESP: the names of ${command} count for as long as they are held`, async () => {
-    const memory = clientMemory({ totalBytes: LIMIT }, stepped)
+    const memory = clientMemory({ totalBytes: LIMIT }, withTimersOf(stepped))
     const server = respClient({ cache: localCache().cache, clientMemory: memory })
     open.push(server)
     const port = await server.listen('127.0.0.1', 0)
@@ -274,7 +274,7 @@ for (const command of ['SUBSCRIBE', 'PSUBSCRIBE', 'WATCH']) {
 }
 
 test('RESP: a WATCH counts while it waits for other members, and ends with its connection', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT }, stepped)
+  const memory = clientMemory({ totalBytes: LIMIT }, withTimersOf(stepped))
   const { cache } = localCache()
   const waiting: (() => void)[] = []
   const execute = cache.execute.bind(cache)
@@ -294,7 +294,7 @@ test('RESP: a WATCH counts while it waits for other members, and ends with its c
 })
 
 test('RESP: an evicted connection frees its subscriptions before the next connection is read', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT }, stepped)
+  const memory = clientMemory({ totalBytes: LIMIT }, withTimersOf(stepped))
   const server = respClient({ cache: localCache().cache, clientMemory: memory })
   open.push(server)
   const { socket } = new Client(await server.listen('127.0.0.1', 0))
@@ -310,7 +310,7 @@ test('RESP: an evicted connection frees its subscriptions before the next connec
 })
 
 test('HTTP: incomplete bodies are answered with 503, and nothing is written', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT }, stepped)
+  const memory = clientMemory({ totalBytes: LIMIT }, withTimersOf(stepped))
   const { cache } = localCache()
   const server = httpServer({ cache, clientMemory: memory, maxBodyBytes: 2 * MIB })
   open.push(server)
@@ -343,7 +343,7 @@ test('HTTP: a client that received this error may reuse the connection after its
 })
 
 test('text: clients with incomplete lines receive an error and are closed', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT }, stepped)
+  const memory = clientMemory({ totalBytes: LIMIT }, withTimersOf(stepped))
   const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 100 }
   const server = new TextServer({
     access: accessWith(),
@@ -365,7 +365,7 @@ test('text: clients with incomplete lines receive an error and are closed', asyn
 })
 
 test('gRPC: connections with incomplete messages are closed', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT }, stepped)
+  const memory = clientMemory({ totalBytes: LIMIT }, withTimersOf(stepped))
   const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 100, ready: () => true }
   const server = new GrpcServer({
     access: accessWith(),
@@ -401,7 +401,7 @@ test('gRPC: connections with incomplete messages are closed', async () => {
 
 /** The options of a server whose budget holds few large requests. No turn ends by time. */
 function smallServer() {
-  const memory = clientMemory({ totalBytes: LIMIT }, new FakeClock())
+  const memory = clientMemory({ totalBytes: LIMIT }, withTimersOf(new FakeClock()))
   const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 100, idleTimeoutMs: 0 }
   return { ...options, access: accessWith(), cache: localCache().cache, clientMemory: memory }
 }
@@ -465,15 +465,15 @@ test('RESP: a queued command costs about its bytes, and a large EXEC waits for m
   open.push(server)
   const port = await server.listen('127.0.0.1', 0)
   const [large, small] = [new Client(port), new Client(port)]
-  const other = { bytes: 2 * MIB, granted: () => {} }
-  memory.executions.reserve(other)
+  const other = memory.work.newTicket()
+  other.begin(1000)
   const transaction = (count: number): string => `MULTI\r\n${'INCR n\r\n'.repeat(count)}EXEC\r\n`
   large.socket.write(transaction(1000))
   await until(() => large.received.split('QUEUED').length > 1000, 'the queue')
   assert.ok(memory.inputBytes < 50_000)
-  small.socket.write(transaction(1))
-  await until(() => small.received.endsWith('*1\r\n:1\r\n'), 'the small transaction')
-  memory.executions.release(other)
+  small.socket.write('INCR n\r\n')
+  await until(() => small.received.endsWith(':1\r\n'), 'the single command')
+  other.finish()
   await until(() => large.received.endsWith(':1001\r\n'), 'the large transaction')
   small.socket.write(transaction(4000) + transaction(1000))
   await until(() => small.received.endsWith(':2001\r\n'), 'the memory of the large transaction')

@@ -108,24 +108,6 @@ function counted(stream: NodeJS.ReadableStream): { bytes: number; resume(): void
   return reader
 }
 
-test('bodies with more pairs than the budget holds wait for the overdraft, and all are set', async () => {
-  const memory = patientMemory(4 * MIB)
-  const server = httpServer({ cache: localCache().cache, clientMemory: memory, maxBodyBytes: MIB })
-  const overdraft = memory.open({ description: '', evict: () => {}, measureOutput: () => 0 }, NO_FLOW).newRoom()
-  assert.ok(overdraft.take(5 * MIB))
-  const url = `http://127.0.0.1:${await server.listen('127.0.0.1', 0)}/set`
-  const body = JSON.stringify(Object.fromEntries(Array.from({ length: 20_000 }, (_, i) => [`k${i}`, i])))
-  try {
-    const responses = Array.from({ length: 3 }, async () => (await fetch(url, { method: 'POST', body })).text())
-    await until(() => memory.rooms.length === 3, 'all bodies wait for room')
-    overdraft.release()
-    assert.equal(await Promise.all(responses), Array(3).fill('{"set":20000}'))
-    assert.is(memory.rooms.reservedBytes, 0)
-  } finally {
-    await server.close(0)
-  }
-})
-
 test('a list of a few small pairs is served while large responses wait for memory', async () => {
   const memory = patientMemory(4 * MIB)
   const { cache } = localCache()

@@ -13,3 +13,8 @@ export function clientMemory(limits: Partial<ClientMemoryLimits> = {}, clock: Cl
 
 /** For an account that has no socket. */
 export const NO_FLOW: InputFlow = { socket: { bytesRead: 0, remotePort: 0 }, isExecuting: false, holdInput: () => {} }
+
+/** A clock for servers with real sockets: the event loop runs by itself, and time by `stepped`. */
+export function withTimersOf(stepped: Clock): Clock {
+  return Object.assign(new SystemClock(), { after: stepped.after.bind(stepped), now: () => stepped.now() })
+}

@@ -9,6 +9,7 @@ import { Session } from '../../src/commands/session/session.ts'
 import type { ClientAccount } from '../../src/connections/client-memory.ts'
 import type { Room } from '../../src/connections/room-queue.ts'
 import { coalesced } from '../../src/lib/clock.ts'
+import type { WorkTicket } from '../../src/requests/work-limit.ts'
 import { clientMemory, NO_FLOW } from './client-memory.ts'
 import { endOfReply } from './raw-resp.ts'
 
@@ -18,6 +19,7 @@ export type Command = string | readonly string[]
 export class SimulatedConnection implements Output {
   readonly source = { args: new Arguments(), own: (): void => {} }
   readonly account: ClientAccount
+  readonly ticket: WorkTicket
   readonly session: Session
   readonly proceed: () => void
   /** All replies and push messages so far, with spaces for line ends. */
@@ -46,6 +48,7 @@ export class SimulatedConnection implements Output {
       },
     }
     this.account = memory.open({ description: 'simulated', evict: () => {}, measureOutput: () => 0 }, NO_FLOW)
+    this.ticket = memory.work.newTicket()
     this.session = new Session({ id: 1, address: '', localAddress: '', local: true, server, control, cache })
     this.proceed = coalesced(server.clock, 'soon', () => this.#execute())
     this.#proceedLater = coalesced(server.clock, 1, () => this.#execute())
@@ -75,10 +78,17 @@ export class SimulatedConnection implements Output {
     room.release()
   }
 
+  onTurn(): void {
+    this.#execute()
+  }
+
   #execute(): void {
     for (let begun = 0; begun < this.commandsPerTurn; begun++) {
       const command = this.#waiting[0]
-      if (command === undefined) return
+      if (command === undefined) {
+        if (this.#dispatcher.idle) this.ticket.rest()
+        return
+      }
       const words = typeof command === 'string' ? command.split(' ') : command
       if (!this.#dispatcher.execute(argumentsOf(words.map((word) => Buffer.from(word))))) return
       this.#waiting.shift()

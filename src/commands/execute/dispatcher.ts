@@ -5,14 +5,13 @@
  * barriers (`overlap.ts`). A barrier waits until the client's earlier commands have been answered,
  * and later commands wait for its reply. So only a barrier may change the state of the connection.
  *
- * `admission.ts` decides whether a client may send a command. `MultiQueue` holds the commands
- * between MULTI and EXEC.
+ * `admission.ts` decides whether a client may send a command, and the work limit when it begins.
+ * `MultiQueue` holds the commands between MULTI and EXEC.
  */
 
 import type { User } from '../../access/index.ts'
 import type { Cache } from '../../cache/cache.ts'
 import { AckMode, Op } from '../../cache/operation.ts'
-import type { Budget, Reservation } from '../../lib/budget.ts'
 import { isSharded } from '../../model/slot.ts'
 import type { KeyWaiters } from '../../requests/key-waiters.ts'
 import type { Arguments } from '../arguments.ts'
@@ -34,17 +33,18 @@ import { type InFlightRequest, NO_ARGUMENTS } from './in-flight-request.ts'
 import { isLong } from './long-command.ts'
 import { executeInParts, executeKeys, type ManyKeysContext } from './many-keys.ts'
 import { execAbortOf, MultiQueue, NOT_QUEUED } from './multi-queue.ts'
-import { overlaps } from './overlap.ts'
+import { mayBlock, overlaps } from './overlap.ts'
 import { adaptTo, type Output, Pipeline, type PipelineContext, rememberKeys } from './pipeline.ts'
 import type { ClusterRedirects } from './redirects.ts'
 import { type Queued, TransactionExecutor } from './transaction.ts'
+import { workOf } from './work-of.ts'
 
 export interface DispatcherContext extends PipelineContext, ManyKeysContext {
   readonly table: CommandTable
   /** The memory limit for the queued commands of one transaction, in bytes. */
   readonly maxTransactionBytes: number
-  /** The memory for executing the large transactions of all clients. */
-  readonly executions: Budget
+  /** The memory limit for the execution of one transaction, in bytes. */
+  readonly maxExecutionBytes: number
   /**
    * The size limit for all replies of one transaction, in bytes. Beyond it, further commands
    * without operations on keys get an error reply instead of being executed.
@@ -61,10 +61,6 @@ export interface DispatcherContext extends PipelineContext, ManyKeysContext {
  * many bytes. The connection then gets a chance to check whether it must yield to the event loop.
  */
 const LONG_BYTES = 4096
-/** A transaction whose execution takes at most this much memory never waits for others. */
-const SMALL_EXECUTION_BYTES = 32 * 1024
-/** The memory of a transaction is released at the latest this long after its client has gone. */
-const ABANDONED_EXECUTION_MS = 10_000
 
 const NO_OUTCOMES: readonly SavedOutcome[] = []
 
@@ -98,10 +94,6 @@ export class Dispatcher {
   #unblockedMs = Number.NEGATIVE_INFINITY
   /** The commands that were queued since MULTI. `null` outside a transaction. */
   #queue: MultiQueue | null = null
-  /** The memory that the next EXEC has reserved, or for which it is waiting. */
-  #execution: Reservation | null = null
-  /** The memory of the transactions in progress. */
-  readonly #executions = new Set<Reservation>()
   /** The command that is being begun on the slow path, and whether its reply is asynchronous. */
   #request: InFlightRequest | null = null
   #isPending = false
@@ -195,11 +187,6 @@ export class Dispatcher {
     this.#closed = true
     this.unblock('closed')
     this.#queue = null
-    this.#releaseExecution()
-    // A running transaction keeps its memory until it notices the close. After a fault, it never
-    // does.
-    for (const execution of this.#executions)
-      this.#session.clock.after(ABANDONED_EXECUTION_MS, () => this.#executed(execution))
     this.#pipeline.close()
   }
 
@@ -249,7 +236,9 @@ export class Dispatcher {
    * then try again later.
    */
   refuse(error: string, command: ResolvedCommand | null = null): boolean {
-    if (!this.idle) return false
+    if (!this.idle || !this.#pipeline.hasTurn(1)) return false
+    const { ticket } = this.#output
+    ticket.finish(ticket.begin(1))
     this.#lastWasCheap = false
     this.#queue?.abort()
     this.#session.answering = command
@@ -294,7 +283,7 @@ export class Dispatcher {
    */
   executeBatch(batch: CommandBatch): number {
     if (batch.count === 0) return -1
-    const executed = this.#pipeline.idle ? this.#executeLocally(batch) : 0
+    const executed = this.#pipeline.idle && this.#output.ticket.admits(batch.count) ? this.#executeLocally(batch) : 0
     const begun = this.#redirects === null ? this.#startBatch(batch, executed) : executed
     if (begun === 0) return -1
     const session = this.#session
@@ -319,6 +308,8 @@ export class Dispatcher {
         (action as OneOperation).needsTime === true ? this.#cache.nowMs : 0,
       )
     })
+    const { ticket } = this.#output
+    if (executed > 0) ticket.finish(ticket.begin(executed))
     let writes = false
     for (let i = 0; i < executed; ) {
       const command = batch.commandOf(i)
@@ -348,29 +339,8 @@ export class Dispatcher {
   }
 
   multi(): void {
-    const { maxTransactionBytes, executions } = this.#context
-    this.#queue = new MultiQueue(this.#session.user, maxTransactionBytes, executions.limitBytes)
-  }
-
-  /** Reserves the memory for EXEC. Returns false if EXEC has to wait for other transactions. */
-  #reserveExecution(): boolean {
-    const bytes = this.#queue?.executionBytes ?? 0
-    if (bytes <= SMALL_EXECUTION_BYTES) return true
-    const { executions } = this.#context
-    if (this.#execution === null) {
-      this.#execution = { bytes, granted: () => this.#session.clock.soon(() => this.#output.proceed()) }
-      executions.reserve(this.#execution)
-    }
-    return !executions.isWaiting(this.#execution)
-  }
-
-  #releaseExecution(): void {
-    if (this.#execution !== null) this.#context.executions.release(this.#execution)
-    this.#execution = null
-  }
-
-  #executed(execution: Reservation | null): void {
-    if (execution !== null && this.#executions.delete(execution)) this.#context.executions.release(execution)
+    const { maxTransactionBytes, maxExecutionBytes } = this.#context
+    this.#queue = new MultiQueue(this.#session.user, maxTransactionBytes, maxExecutionBytes)
   }
 
   discard(): void {
@@ -388,15 +358,8 @@ export class Dispatcher {
     for (const { command, args } of queue.commands) rememberKeys(this.#session, command, args)
     const request = this.#request as InFlightRequest
     const later = this.#later(request)
-    const execution = this.#execution
-    this.#execution = null
-    if (execution !== null) this.#executions.add(execution)
-    request.bytes += queue.bytes + (execution === null ? queue.executionBytes : 0)
+    request.bytes += queue.bytes
     if (queue.messages > 0) this.#pipeline.expectMessages(request, queue.messages)
-    const finish = (): void => {
-      this.#executed(execution)
-      later.finish()
-    }
     // The session does not record which slots a transaction writes to, so the next WAIT must wait
     // for the replicas of all slots.
     if (queue.writes) {
@@ -417,7 +380,7 @@ export class Dispatcher {
         if (queue.writes || watches.length > 0) operation.maxStaleMs = 0
       },
       gone: () => {
-        if (this.#closed) finish()
+        if (this.#closed) later.finish()
         return this.#closed
       },
       maxReplyBytes: this.#context.maxReplyBytes,
@@ -426,7 +389,7 @@ export class Dispatcher {
       runDirect: (queued, reply, done) => this.#runInOrder(request, queued, reply, done),
       done: (wasSplit) => {
         if (wasSplit) this.#commandStats.splitTransactionsTotal++
-        finish()
+        later.finish()
       },
     }).run()
   }
@@ -444,15 +407,18 @@ export class Dispatcher {
       found !== undefined &&
       found.row.name !== 'CLIENT' &&
       (!pause.writesOnly || this.#mayWrite(found, args))
-    if (this.#isPaused) {
-      this.#releaseExecution()
-      return false
-    }
+    if (this.#isPaused) return false
     if (server.handover.isHolding && found !== undefined && this.#needsSubscribers(found)) return false
-    if (found?.name === 'exec' && !this.#reserveExecution()) return false
-    session.commands++
     const pipeline = this.#pipeline
-    const request = pipeline.open(this.#overlaps, this.#repliesOff())
+    const keys = workOf(found, args, this.#queue)
+    if (!pipeline.hasTurn(keys)) return false
+    session.commands++
+    const request = pipeline.open(this.#overlaps, this.#repliesOff(), keys)
+    if (found !== undefined && mayBlock(found, args)) {
+      // The command may wait for ever, so its keys count as client memory instead of work.
+      pipeline.endWork(request)
+      if (keys > 1) request.bytes += keys * OPERATION_OVERHEAD_BYTES
+    }
     this.#request = request
     this.#isPending = false
     let admitted = false
@@ -506,7 +472,6 @@ export class Dispatcher {
    * change of the client's state, such as a login, MULTI or a subscription.
    */
   refresh(): void {
-    if (this.#queue === null) this.#releaseExecution()
     const session = this.#session
     const { user } = session
     if (user !== this.#user) {

@@ -29,7 +29,8 @@ export function overlaps(command: ResolvedCommand, args: Arguments, session: Ses
   return action.kind === 'direct' && action.script !== undefined && (!isSharded(database) || keyAfter(row, args, 0) > 0)
 }
 
-function mayBlock({ row }: ResolvedCommand, args: Arguments): boolean {
+/** Whether a command such as BLPOP may wait for other clients. */
+export function mayBlock({ row }: ResolvedCommand, args: Arguments): boolean {
   if (!row.readsStreams) return row.flags.includes('blocking')
   for (let i = firstStreamAt(args) - 1; i > 0; i--) if (args.is(i, 'BLOCK')) return true
   return false

@@ -18,6 +18,7 @@ import type { Logger } from '../../lib/logger.ts'
 import { CacheError } from '../../model/errors.ts'
 import { NO_VALUE } from '../../model/request-batch.ts'
 import { clientKey } from '../../model/stored-key.ts'
+import type { WorkTicket } from '../../requests/work-limit.ts'
 import { Arguments } from '../arguments.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
 import type { CommandTrace } from '../session/command-trace.ts'
@@ -54,10 +55,16 @@ export interface Output {
    */
   readonly source: { args: Arguments; own(): void }
   readonly account: ClientAccount
+  readonly ticket: WorkTicket
   /** Call this after a reply was written with `reply`, to release the memory reserved for it. */
   replied(room: Room): void
   /** Tells the connection to retry the command that could not be started earlier. */
   proceed(): void
+  /**
+   * Like `proceed`, when the wait in the work limit has ended. The connection must retry the
+   * command synchronously, unless the request is refused.
+   */
+  onTurn(refusal: CacheError | null): void
 }
 
 export interface PipelineContext {
@@ -91,6 +98,7 @@ export class Pipeline implements RequestOwner {
   /** The input buffer that a queued command has been charged for. Later commands may share it. */
   #chargedInput: Buffer | null = null
   readonly #order: RequestOrder
+  readonly #ticket: WorkTicket
   #isPublishing = false
   #closed = false
 
@@ -101,6 +109,7 @@ export class Pipeline implements RequestOwner {
     this.#commandStats = context.commandStats
     this.#trace = session.server.trace
     this.#queueRoom = output.account.newRoom()
+    this.#ticket = output.ticket
     this.#order = session.order
     this.#order.onComplete = () => {
       if (this.#tail?.isLate === true) output.proceed()
@@ -135,6 +144,13 @@ export class Pipeline implements RequestOwner {
     )
   }
 
+  /** Whether the work limit admits a command for `keys` now. If not, the client joins its queue. */
+  hasTurn(keys: number): boolean {
+    if (this.#ticket.admits(keys)) return true
+    this.#ticket.wait(keys, (refusal) => this.#output.onTurn(refusal))
+    return false
+  }
+
   /**
    * The size of the newest reply in bytes, if that reply is buffered behind earlier commands.
    * Otherwise 0.
@@ -152,14 +168,17 @@ export class Pipeline implements RequestOwner {
   close(): void {
     this.#closed = true
     this.#order.close()
+    this.#ticket.close()
   }
 
   /**
-   * Begins a command. The pipeline must be idle, or open if the command `overlaps`. The caller then
-   * writes the reply to `writerOf`, or calls `execute` or `defer`. Finally it calls `settle`.
+   * Begins a command for `keys`, which must have its turn. The pipeline must be idle, or open if the
+   * command `overlaps`. The caller then writes the reply to `writerOf`, or calls `execute` or
+   * `defer`. Finally it calls `settle`.
    */
-  open(overlaps: boolean, silent: boolean): InFlightRequest {
+  open(overlaps: boolean, silent: boolean, keys: number): InFlightRequest {
     const request = this.#nextRequest()
+    request.workKeys = this.#ticket.begin(keys)
     const room = this.#rooms.pop() ?? this.#output.account.newRoom()
     room.isBehind = this.#head !== null
     request.room = this.#session.room = room
@@ -202,6 +221,12 @@ export class Pipeline implements RequestOwner {
       request.isLate = true
       if (this.#head === null) this.#append(request)
     }
+  }
+
+  /** Stops counting a command in the work limit. */
+  endWork(request: InFlightRequest): void {
+    this.#ticket.finish(request.workKeys)
+    request.workKeys = 0
   }
 
   /** Returns the writer for a reply that is written completely before anything else happens. */
@@ -256,11 +281,11 @@ export class Pipeline implements RequestOwner {
    * then had no effect.
    */
   begin(command: ResolvedCommand, args: Arguments): boolean {
-    if (!this.isOpen) return false
+    if (!this.isOpen || !this.hasTurn(1)) return false
     try {
       ;(command.action as OneOperation).prepare(args, this.#nextRequest().operation)
     } catch (error) {
-      const request = this.open(true, false)
+      const request = this.open(true, false, 1)
       this.#commandStats.count(command.id)
       this.#session.answering = command
       writeCacheError(this.writerOf(request), error, this.#context.logger)
@@ -274,7 +299,7 @@ export class Pipeline implements RequestOwner {
    * Starts request `i` of a batch. Returns false if the request has to wait; it then had no effect.
    */
   beginAt(batch: CommandBatch, i: number): boolean {
-    if (!this.isOpen) return false
+    if (!this.isOpen || !this.hasTurn(1)) return false
     const request = this.#nextRequest()
     const { buffer, keyStart, keyEnd, valueStart, valueEnd } = batch
     const valueAt = valueStart[i] as number
@@ -335,7 +360,7 @@ export class Pipeline implements RequestOwner {
     // then stays in the input buffer, and need not be copied.
     const isLarge = this.#head !== null && operation.bytes > MAX_BATCHED_BYTES
     if (isLarge && this.#order.delays(operation.slotIn(this.#cache.database))) return false
-    const request = this.open(true, false)
+    const request = this.open(true, false, 1)
     this.execute(request, command, args)
     this.settle(request, true)
     return true
@@ -384,6 +409,7 @@ export class Pipeline implements RequestOwner {
   /** Handles a command whose reply is complete. */
   #end(request: InFlightRequest): void {
     request.isFinished = request.hasEnded = true
+    this.endWork(request)
     if (request.command !== null && (request.isLate || request.isTimed)) this.#report(request, request.command)
     if (request.unsentMessages !== null) this.#order.publishers--
     request.unsentMessages = null

@@ -13,6 +13,7 @@ import type { ResponseRoom } from '../../cache/response-room.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CacheError } from '../../model/errors.ts'
 import type { RefusalLog } from '../../observability/refusal-log.ts'
+import type { WorkTicket } from '../../requests/work-limit.ts'
 import type { AuthorizedCall, CallLogins } from './call-logins.ts'
 import { CallMemory } from './call-memory.ts'
 import type { Connections } from './connection.ts'
@@ -83,6 +84,10 @@ class InterceptedCall extends ServerInterceptingCall implements AuthorizedCall {
     return this.#memory.room
   }
 
+  get ticket(): WorkTicket | null {
+    return this.#memory.ticket
+  }
+
   override start(listener: Listener): void {
     super.start({
       onReceiveMetadata: (metadata) => {
@@ -137,11 +142,14 @@ class InterceptedCall extends ServerInterceptingCall implements AuthorizedCall {
       this.#memory.startRead()
     })
     this.#memory.reportOutput()
-    if (!this.#isResponseStream) this.room?.release()
+    if (this.#isResponseStream) return
+    this.room?.release()
+    this.ticket?.finish()
   }
 
   override sendStatus(sent: Status): void {
     if (this.#ended) return
+    this.ticket?.finish()
     this.#end(sent.code)
     if (sent.code !== status.OK) this.#reportRefusal(sent)
     super.sendStatus(sent)

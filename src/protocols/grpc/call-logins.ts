@@ -11,11 +11,13 @@ import { CacheError } from '../../model/errors.ts'
 import type { Timing } from '../../model/timing.ts'
 import type { ErrorBoundary } from '../../requests/error-boundary.ts'
 import type { UserCache } from '../../requests/user-cache.ts'
+import type { WorkTicket } from '../../requests/work-limit.ts'
 import type { Connections } from './connection.ts'
 import type { Methods } from './method.ts'
 
 export interface AuthorizedCall {
   readonly room: ResponseRoom | null
+  readonly ticket: WorkTicket | null
   /** Ends the call with an error, because its user has lost a permission. */
   revoke(loss: CacheError): void
 }
@@ -67,7 +69,7 @@ export class CallLogins {
   cacheOf(metadata: Metadata, timing: Timing, boundary: ErrorBoundary): UserCache {
     const authorized = this.#calls.get(metadata)
     if (authorized === undefined) throw new Error('the call is not authorized')
-    return authorized.grant.cache.forRequest(timing, boundary, authorized.call.room)
+    return authorized.grant.cache.forRequest(timing, boundary, authorized.call.room, authorized.call.ticket)
   }
 
   ended(metadata: Metadata): void {

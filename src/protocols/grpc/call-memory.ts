@@ -14,6 +14,7 @@ import { type ServerInterceptingCallInterface, status } from '@grpc/grpc-js'
 import type { Room } from '../../connections/room-queue.ts'
 import type { Reservation } from '../../lib/budget.ts'
 import { garbage } from '../../lib/garbage.ts'
+import type { RefusableClient, WorkTicket } from '../../requests/work-limit.ts'
 import type { Connection } from './connection.ts'
 
 /**
@@ -31,6 +32,8 @@ const STREAM_WINDOW_BYTES = 64 * 1024
  * length.
  */
 const PREFIX_BYTES = 5
+/** The memory of the objects of a call, in grpc-js and in Node.js. */
+const CALL_BYTES = 16 * 1024
 const CANCELLED = { code: status.CANCELLED, details: 'the call has ended' }
 
 /**
@@ -41,11 +44,15 @@ interface CallInternals {
   decompressMessage(message: Buffer, encoding: string): Buffer | Promise<Buffer>
 }
 
-export class CallMemory {
+export class CallMemory implements RefusableClient {
   /**
    * Reserves client memory for the response if that is large. `null` if the connection has closed.
    */
   readonly room: Room | null
+  readonly ticket: WorkTicket | null
+  /** A call leaves the work limit as soon as it is cancelled, and has a deadline of its own. */
+  readonly gone = false
+  readonly delayMs = 0
   readonly #call: ServerInterceptingCallInterface
   readonly #stream: ServerHttp2Stream
   readonly #connection: Connection | null
@@ -80,6 +87,7 @@ export class CallMemory {
     this.#connection = connection
     this.#isStream = isStream
     this.room = connection?.newRoom() ?? null
+    this.ticket = connection?.newTicket(this) ?? null
     this.#countFrames()
     this.#countDecompressed(internals)
     this.#stream.once('close', () => {
@@ -97,6 +105,10 @@ export class CallMemory {
     if (this.#paused) return
     this.#call.startRead()
     this.updateReading()
+  }
+
+  get requestBytes(): number {
+    return CALL_BYTES + this.#inputBytes
   }
 
   /** False while a large request is incomplete. */
@@ -145,6 +157,7 @@ export class CallMemory {
   end(): void {
     this.#ended = true
     this.room?.close()
+    this.ticket?.close()
     this.releaseInput()
   }
 

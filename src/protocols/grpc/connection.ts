@@ -17,6 +17,7 @@ import { Budget } from '../../lib/budget.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { ErrorBoundary } from '../../requests/error-boundary.ts'
+import type { RefusableClient, WorkLimit, WorkTicket } from '../../requests/work-limit.ts'
 
 type ConnectionParts = ClientLoginParts & { readonly logger: Logger }
 
@@ -48,6 +49,7 @@ export class Connection implements MemoryClient, InputFlow {
   isHeld = false
   readonly #clock: Clock
   readonly #account: ClientAccount
+  readonly #work: WorkLimit
   #inputBytes = 0
   outputBytes = 0
   requests = 0
@@ -67,6 +69,7 @@ export class Connection implements MemoryClient, InputFlow {
     this.socket = socket
     this.#clock = boundary.clock(loginParts.clock)
     this.#account = clientMemory.open(this, this)
+    this.#work = clientMemory.work
     socket.once('close', () => {
       this.#waiting.length = 0
       this.#account.close()
@@ -88,6 +91,10 @@ export class Connection implements MemoryClient, InputFlow {
   holdInput(isHeld: boolean): void {
     this.isHeld = isHeld
     for (const upload of this.uploads) upload.updateReading()
+  }
+
+  newTicket(call: RefusableClient): WorkTicket {
+    return this.#work.newTicket(call)
   }
 
   newRoom(): Room {

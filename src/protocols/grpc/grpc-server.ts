@@ -35,7 +35,7 @@ import { ageInterceptor } from './connection-ages.ts'
 import { GrpcCounters, type GrpcStats, type ObserveCall } from './grpc-stats.ts'
 import { Health, healthDefinition } from './health.ts'
 import { Listener } from './listener.ts'
-import { implementationOf, type MethodContext, type Methods } from './method.ts'
+import { type MethodContext, type Methods, serviceOf } from './method.ts'
 
 export interface GrpcServerOptions {
   readonly access: AccessControl
@@ -220,7 +220,7 @@ export class GrpcServer {
     const definition = { ...loadSync(files, PROTO_OPTIONS), ...healthDefinition(PROTO_OPTIONS) }
     for (const [name, methods] of Object.entries(services)) {
       logins.add(name, methods)
-      this.#server.addService(definition[name] as ServiceDefinition, implementationOf(methods, logins, context))
+      this.#server.addService(...serviceOf(definition[name] as ServiceDefinition, methods, logins, context))
     }
     this.#server.addService(definition[HEALTH_SERVICE] as ServiceDefinition, this.#health.implementation())
     new ReflectionService(definition).addToServer(this.#server)

@@ -2,10 +2,12 @@
  * Methods: defines each method of a gRPC service as a handler with the permission that it needs,
  * and adapts the handlers to grpc-js.
  */
+import { BinaryReader } from '@bufbuild/protobuf/wire'
 import type {
   Metadata,
   ServerUnaryCall,
   ServerWritableStream,
+  ServiceDefinition,
   sendUnaryData,
   UntypedHandleCall,
   UntypedServiceImplementation,
@@ -34,6 +36,11 @@ type Call = ServerUnaryCall<never, unknown> & ServerWritableStream<never, unknow
 
 export interface Method {
   readonly permission: Permission
+  /**
+   * Set if the request is a list. Returns the number of keys in the encoded request, or throws
+   * `CacheError`. The request is decoded only once the work limit has admitted it.
+   */
+  readonly keysIn?: (message: Buffer) => number
   /**
    * Serves one call, and may throw, or reject with, `CacheError`. `callback` sends the response,
    * and is absent if the response is a stream.
@@ -93,13 +100,17 @@ export interface MethodContext {
   readonly requests: RequestLog
 }
 
-/** Returns the handlers for grpc-js. `cacheOf` returns the cache for the user of a call. */
-export function implementationOf(
+/**
+ * Returns the definition and the handlers of a service for grpc-js. `cacheOf` returns the cache for
+ * the user of a call.
+ */
+export function serviceOf(
+  definition: ServiceDefinition,
   methods: Methods,
   logins: { cacheOf(metadata: Metadata, timing: Timing, boundary: ErrorBoundary): UserCache },
   { clock, logger, requests }: MethodContext,
-): UntypedServiceImplementation {
-  const handlerOf = ({ run }: Method): UntypedHandleCall => {
+): [ServiceDefinition, UntypedServiceImplementation] {
+  const handlerOf = ({ run, keysIn }: Method, decode: (message: Buffer) => unknown): UntypedHandleCall => {
     const handler = (call: Call, respond?: sendUnaryData<unknown>): void => {
       const timing = new Timing(clock).start()
       const cache = logins.cacheOf(call.metadata, timing, new ErrorBoundary(fail))
@@ -127,14 +138,53 @@ export function implementationOf(
         if (callback === undefined) call.emit('error', statusOf(error))
         else callback(statusOf(error))
       }
-      try {
+      const begin = (): void => {
+        if (keysIn !== undefined) call.request = decodeList(decode, call.request) as never
         const running = run(call, cache, callback)
         if (running instanceof Promise) running.catch(fail)
+      }
+      try {
+        cache.inTurn(keysIn?.(call.request) ?? 1, begin)
       } catch (error) {
         fail(error)
       }
     }
     return handler as UntypedHandleCall
   }
-  return Object.fromEntries(Object.entries(methods).map(([name, method]) => [name, handlerOf(method)]))
+  const served = { ...definition }
+  const handlers: UntypedServiceImplementation = {}
+  for (const [name, method] of Object.entries(methods)) {
+    const declared = definition[name] as ServiceDefinition[string]
+    handlers[name] = handlerOf(method, declared.requestDeserialize)
+    if (method.keysIn !== undefined) served[name] = { ...declared, requestDeserialize: (message) => message }
+  }
+  return [served, handlers]
+}
+
+function decodeList(decode: (message: Buffer) => unknown, message: Buffer): unknown {
+  try {
+    return decode(message)
+  } catch {
+    throw malformed()
+  }
+}
+
+/** Counts the items of a message whose first field is a list, without decoding them. */
+export function itemsIn(message: Buffer): number {
+  const reader = new BinaryReader(message)
+  let items = 0
+  try {
+    while (reader.pos < reader.len) {
+      const [field, type] = reader.tag()
+      reader.skip(type, field)
+      if (field === 1) items++
+    }
+  } catch {
+    throw malformed()
+  }
+  return items
+}
+
+function malformed(): CacheError {
+  return new CacheError('BODY_INVALID', 'the request is not a valid Protobuf message')
 }

@@ -23,6 +23,7 @@ import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import { rethrowIfFatal } from '../../requests/error-boundary.ts'
+import type { RefusableClient, WorkTicket } from '../../requests/work-limit.ts'
 import { errorResponse } from './error-response.ts'
 import { RequestParser } from './wire/parser.ts'
 import type { HttpRequest } from './wire/request.ts'
@@ -77,14 +78,12 @@ const MAX_WAITING_INPUT_BYTES = 64 * 1024
  */
 const MAX_UNSENT_BYTES = 64 * 1024
 
-export class HttpConnection implements FlowConnection, ResponseSink {
+export class HttpConnection implements FlowConnection, ResponseSink, RefusableClient {
   readonly socket: Socket
   readonly request: HttpRequest
   readonly account: ClientAccount
-  /**
-   * The reservation of client memory for the current request. It covers a large response, or the
-   * parsed key-value pairs of a large `POST /set`.
-   */
+  readonly ticket: WorkTicket
+  /** The reservation of client memory for a large response to the current request. */
   readonly room: Room
   /**
    * The client's `User-Agent` and its number of requests, for the list of clients in `GET /top`.
@@ -132,6 +131,10 @@ export class HttpConnection implements FlowConnection, ResponseSink {
    */
   #stream: 'chunked' | 'plain' | 'omitted' | null = null
   #working = false
+  /** True if the next request had arrived before the previous one was answered. */
+  #isPipelined = false
+  /** True from `dropRequest` until the response. */
+  #isDropped = false
   #inputEnded = false
   /** The times (`Clock.now`) of the last traffic, and of the first byte of the current request. */
   #activeMs: number
@@ -140,12 +143,13 @@ export class HttpConnection implements FlowConnection, ResponseSink {
   #endMs: number
 
   constructor(accepted: Socket, context: ConnectionContext) {
-    this.#flow = new SocketFlow(accepted, this, context)
+    this.#flow = new SocketFlow(accepted, this, context, this)
     this.socket = this.#flow.socket
     this.#context = context
     this.#parser = new RequestParser(context.maxHeadBytes, (part) => this.#onBody(part))
     this.request = this.#parser.request
     this.account = this.#flow.account
+    this.ticket = this.#flow.ticket
     this.room = this.account.newRoom()
     this.#activeMs = context.clock.now()
     this.#endMs = this.#activeMs + (context.connectionAgeMs?.() ?? Number.POSITIVE_INFINITY)
@@ -169,6 +173,14 @@ export class HttpConnection implements FlowConnection, ResponseSink {
 
   get isClosed(): boolean {
     return this.#state === 'closed'
+  }
+
+  get requestBytes(): number {
+    return this.#body.heldBytes
+  }
+
+  get delayMs(): number {
+    return this.#flow.delayMs(this.#requestSinceMs)
   }
 
   /** Bytes of responses that the socket has not accepted. */
@@ -198,6 +210,13 @@ export class HttpConnection implements FlowConnection, ResponseSink {
     this.#isBodyTooLarge = false
     this.#bodyDone = done
     this.#state = 'body'
+    this.#proceed()
+  }
+
+  /** Frees the body of a request that will be refused, and discards the rest of it. */
+  dropRequest(): void {
+    this.#isDropped = true
+    this.#body.release()
     this.#proceed()
   }
 
@@ -299,7 +318,7 @@ export class HttpConnection implements FlowConnection, ResponseSink {
 
   evict(reason: string): void {
     if (this.#state === 'body' && this.outputBytes === 0) this.#endBody(new CacheError('TOO_MUCH_INPUT', reason))
-    else this.destroy()
+    else if (!this.ticket.refuse()) this.destroy()
   }
 
   measureOutput(): number {
@@ -376,6 +395,7 @@ export class HttpConnection implements FlowConnection, ResponseSink {
    */
   get #wantsInput(): boolean {
     const state = this.#state
+    if (state === 'serving') return this.#isDropped && this.#parser.state === 'body'
     return state === 'head' ? this.outputBytes < MAX_UNSENT_BYTES : state === 'body' || state === 'discarding'
   }
 
@@ -401,6 +421,8 @@ export class HttpConnection implements FlowConnection, ResponseSink {
         this.#flow.yield()
         return
       }
+      if (this.#isPipelined && !this.#flow.takeTurn()) return
+      this.#isPipelined = false
       if (this.#input.length === 0) this.#setInput(this.#flow.waiting.shift() ?? NO_BYTES)
       if (parser.requestBytes === 0) this.#requestSinceMs = this.#activeMs
       this.#at = parser.parse(this.#input, this.#at)
@@ -424,7 +446,7 @@ export class HttpConnection implements FlowConnection, ResponseSink {
       else if (state === 'complete') this.#endBody(null)
     } else if (this.#state === 'discarding') {
       if (state === 'complete') this.#nextRequest()
-    } else if (state !== 'head') {
+    } else if (this.#state === 'head' && state !== 'head') {
       const { request } = this
       this.#expectsContinue = state === 'body' && request.version === '1.1' && request.header('expect') !== undefined
       this.#state = 'serving'
@@ -468,6 +490,8 @@ export class HttpConnection implements FlowConnection, ResponseSink {
    */
   #finish(): void {
     this.onAbort = null
+    this.#isDropped = false
+    this.ticket.finish()
     this.#body.release()
     if (this.room.isTaken) {
       this.reportMemory()
@@ -482,6 +506,8 @@ export class HttpConnection implements FlowConnection, ResponseSink {
   #nextRequest(): void {
     this.#parser.next()
     this.#state = 'head'
+    this.#isPipelined = this.#inputBytes > 0
+    if (!this.#isPipelined) this.ticket.rest()
   }
 
   /**
@@ -572,7 +598,7 @@ export class HttpConnection implements FlowConnection, ResponseSink {
     this.#stream = null
     this.#dropInput()
     this.#parser.close()
-    this.account.close()
+    this.#flow.close()
     this.onGone()
     this.onAbort?.()
   }

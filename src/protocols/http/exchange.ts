@@ -25,6 +25,7 @@ import { Timing } from '../../model/timing.ts'
 import type { FinishedRequest, RequestLog } from '../../observability/request-log.ts'
 import { ErrorBoundary, rethrowIfFatal } from '../../requests/error-boundary.ts'
 import type { UserCache } from '../../requests/user-cache.ts'
+import { OVERLOADED } from '../../requests/work-limit.ts'
 import type { HttpConnection } from './connection.ts'
 import { commandErrorBody, errorBody, toCacheError } from './error-response.ts'
 import type { HttpCounters, HttpRoute } from './http-stats.ts'
@@ -41,6 +42,11 @@ import type { HttpRequest } from './wire/request.ts'
  * (RFC 7617), also for requests that the page `/docs` sends.
  */
 const CHALLENGE = 'Basic realm="Jackdaw", charset="UTF-8"'
+/**
+ * The `Retry-After` of a request that is refused because of overload. The refusal is also sent no
+ * sooner than that, or clients that ignore the header would keep the member busy with refusals.
+ */
+const RETRY_AFTER_S = 1
 const UNKNOWN_HOST =
   'without a login, browsers are served only under an IP address, localhost and the names of the option allowedHosts: add this host name to it, or set a password'
 const PUBLIC_NAME =
@@ -156,7 +162,7 @@ export class Exchange implements Requester {
   #useLogin(): void {
     const { grant } = this.#login
     if (grant === this.#grant && this.#cache?.database === 0) return
-    this.#cache = grant.cache.forRequest(this.#timing, this.boundary, this.#connection.room)
+    this.#cache = grant.cache.forRequest(this.#timing, this.boundary, this.room, this.#connection.ticket)
     this.#grant = grant
   }
 
@@ -320,6 +326,16 @@ export class Exchange implements Requester {
   fail(cause: unknown): void {
     rethrowIfFatal(cause)
     const error = toCacheError(cause)
+    if (error !== OVERLOADED && error.code !== 'TOO_MUCH_INPUT') {
+      this.#sendError(error)
+      return
+    }
+    this.#connection.dropRequest()
+    const send = (): void => this.header('retry-after', String(RETRY_AFTER_S)).#sendError(error)
+    this.context.clock.after(1000 * RETRY_AFTER_S - this.#timing.update().durationMs, this.boundary.around(send))
+  }
+
+  #sendError(error: CacheError): void {
     if (error.code === 'INTERNAL')
       this.context.logger.error({ err: error.cause ?? error, route: this.route }, 'request failed')
     if (error.code === 'UNAUTHENTICATED') this.header('www-authenticate', CHALLENGE)

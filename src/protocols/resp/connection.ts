@@ -29,6 +29,7 @@ import { formatAddress } from '../../lib/address.ts'
 import { buffers } from '../../lib/buffer-pool.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
+import type { WorkTicket } from '../../requests/work-limit.ts'
 import { movingAddressFor } from './moving-address.ts'
 import type { ParsedBatch } from './parsed-batch.ts'
 import { type BufferUser, type ReplyBufferPool, SLAB_BYTES } from './reply-buffer-pool.ts'
@@ -99,6 +100,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   readonly session: Session
   readonly source: Parser
   readonly account: ClientAccount
+  readonly ticket: WorkTicket
   readonly #flow: SocketFlow
   readonly #socket: Socket
   readonly #encrypted: boolean
@@ -171,6 +173,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const user = this.#encrypted ? context.server.access.certified(certificateName(socket)) : null
     if (user !== null) this.session.logIn(user)
     this.account = this.#flow.account
+    this.ticket = this.#flow.ticket
     this.#dispatcher = new Dispatcher(this.session, this, context)
     socket.setNoDelay(true)
     socket.on('drain', () => this.#onDrain())
@@ -283,6 +286,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const isQueued = this.#writer !== null && this.#writer.length <= SLAB_BYTES && this.#heldMessages.length === 0
     if (isQueued && !hasInput && this.#state === 'open' && this.#dispatcher.idle) this.#isAnswered = true
     else this.#schedule()
+  }
+
+  onTurn(): void {
+    this.#work()
   }
 
   end(): void {
@@ -455,7 +462,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#context.writers.giveBack(writer)
     if (!this.#isAnswered) return
     this.#isAnswered = false
-    this.#dispatcher.release()
+    this.#rest()
     this.#context.commandStats.reportLate()
     this.#reportMemory()
   }
@@ -619,9 +626,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const { source } = this
     const dispatcher = this.#dispatcher
     const slice = this.#flow.slice
-    while (!this.#flow.yielded && this.#state === 'open') {
-      // A waiting EXEC runs even if the client does not read, because others wait for its memory.
-      if (this.#throttled && !(this.#commandWaiting && dispatcher.inTransaction)) break
+    while (!this.#flow.yielded && !this.#throttled && this.#state === 'open') {
       if (this.#heldMessages.length > 0 && dispatcher.idle) this.#sendHeldMessages()
       if (!this.#commandWaiting && this.#executeBatch()) {
         if (source.pendingBytes > 0 && slice.overNow()) this.#flow.yield()
@@ -651,7 +656,13 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
       if (this.#commandWaiting) break
       if (source.pendingBytes > 0 && (dispatcher.plain ? slice.over() : slice.overNow())) this.#flow.yield()
     }
-    if (source.pendingBytes === 0 && dispatcher.idle) dispatcher.release()
+    if (source.pendingBytes === 0 && dispatcher.idle) this.#rest()
+  }
+
+  /** Called when all input has been parsed, and no command is in progress. */
+  #rest(): void {
+    this.#dispatcher.release()
+    this.ticket.rest()
   }
 
   /**
@@ -716,11 +727,13 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   /**
    * A blocked command such as BLPOP must not pause reading: a paused socket does not notice a
-   * disconnect, so the command would pop an item that nobody receives.
+   * disconnect, so the command would pop an item that nobody receives. For the same reason, a wait
+   * in the work limit pauses reading only if more input is on its way.
    */
   get isBehind(): boolean {
     const waitsForReplies = this.#commandWaiting && !this.#dispatcher.waitsForKeys
-    const hasBacklog = this.#flow.yielded || (waitsForReplies && this.inputBytes > MAX_WAITING_INPUT_BYTES)
+    const hasMore = this.inputBytes > MAX_WAITING_INPUT_BYTES || (this.ticket.isWaiting && this.#flow.isLastReadFull)
+    const hasBacklog = this.#flow.yielded || (waitsForReplies && hasMore)
     return hasBacklog && this.#unsentBytes === 0 && !this.#throttled
   }
 

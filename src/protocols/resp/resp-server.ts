@@ -391,7 +391,7 @@ export class RespServer {
       logger,
       clientMemory,
       clock: this.#options.clock,
-      executions: clientMemory.executions,
+      maxExecutionBytes: clientMemory.work.limits.executionBytes,
       maxManyBytes: clientMemory.limits.connectionBytes,
       maxReplyBytes: clientMemory.maxResponseBytes,
       commandStats: this.#commandStats,

@@ -63,6 +63,11 @@ export class LineReader {
     return this.#heldLength
   }
 
+  /** Whether the last chunk has bytes that `next` has not read. */
+  get hasInput(): boolean {
+    return this.#at < this.#chunk.length
+  }
+
   /** Size of the buffer that holds the incomplete line, in bytes. */
   get heldBytes(): number {
     return this.#heldLength === 0 ? 0 : this.#held.length

@@ -156,7 +156,7 @@ export class TextSession implements FlowConnection, Requester {
   get #cache(): UserCache {
     const { grant } = this.#login
     if (this.#userCache?.grant !== grant)
-      this.#userCache = { grant, cache: grant.cache.forRequest(null, this.#boundary, this.#room) }
+      this.#userCache = { grant, cache: grant.cache.forRequest(null, this.#boundary, this.#room, this.#flow.ticket) }
     return this.#userCache.cache
   }
 
@@ -316,6 +316,7 @@ export class TextSession implements FlowConnection, Requester {
     if (!continues) this.#flow.slice.begin(this.#sinceMs)
     let more = false
     while (!more && this.#state === 'open' && !this.#stopped) {
+      if (this.#reader.hasInput && !this.#flow.takeTurn()) break
       const result = this.#reader.next()
       if (result === 'more') {
         const waiting = this.#flow.waiting.shift()
@@ -333,6 +334,7 @@ export class TextSession implements FlowConnection, Requester {
       if (this.#flow.slice.overNow(this.#sinceMs)) this.#flow.yield()
     }
     this.#working = false
+    if (more) this.#flow.ticket.rest()
     if (more && this.#inputEnded && this.#state === 'open') this.#state = 'ending'
     if (this.#state === 'ending' && !this.#commandInProgress) {
       this.#finish()
@@ -560,6 +562,7 @@ export class TextSession implements FlowConnection, Requester {
     this.#operation.timing = null
     this.#sinceMs = this.#activeMs = now
     this.#commandInProgress = false
+    this.#flow.ticket.finish()
     if (this.#room.isTaken) {
       this.#flush()
       this.#room.release()
@@ -621,7 +624,7 @@ export class TextSession implements FlowConnection, Requester {
     this.#state = 'closed'
     this.#reader.drop()
     this.#flow.waiting.clear()
-    this.#account.close()
+    this.#flow.close()
     this.#scan?.close()
     this.#scan = null
   }

@@ -1,6 +1,7 @@
 /** A large EXEC returns its memory however it ends, because other transactions wait for it. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { KEY_BYTES } from '../../../src/requests/work-limit.ts'
 import { type Running, startServer, withCluster } from '../../protocols/resp/harness.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
@@ -18,13 +19,13 @@ test.after.each(() => {
   return closed
 })
 
-const BUDGET_BYTES = 1024 * 1024
+const BUDGET_KEYS = 200
 const COMMANDS = 100
 
 /** A client has queued a large transaction. Its last command, WAIT, ends when the test says so. */
 async function scene() {
-  const memory = clientMemory({ executionBytes: BUDGET_BYTES })
-  const { executions } = memory
+  const memory = clientMemory({ executionBytes: BUDGET_KEYS * KEY_BYTES }, clock)
+  const { work } = memory
   const waits: ((replicas: number) => void)[] = []
   const cache = withCluster(localCache().cache, { confirm: (_slots, _since, _wanted, _ms, done) => waits.push(done) })
   server = await startServer({ cache, clock, clientMemory: memory })
@@ -34,20 +35,16 @@ async function scene() {
       clock.advance(0)
       return condition()
     }, what)
-  const hasFree = (bytes: number = BUDGET_BYTES): boolean => {
-    const probe = { bytes, granted: () => {} }
-    executions.reserve(probe)
-    const isGranted = !executions.isWaiting(probe)
-    executions.release(probe)
-    return isGranted
-  }
-  /** Sends EXEC while another transaction has the memory. The result ends that transaction. */
+  const hasFree = (): boolean => work.hasMemoryFor(BUDGET_KEYS)
+  /** Sends EXEC while other clients have the memory. The result ends their work. */
   const execBehindOther = async (): Promise<() => void> => {
-    const other = { bytes: BUDGET_BYTES, granted: () => {} }
-    executions.reserve(other)
+    const others = [work.newTicket(), work.newTicket()]
+    for (const other of others) other.begin(BUDGET_KEYS / 2)
     client.send('EXEC\r\n')
-    await reach(() => !hasFree(0), 'EXEC to wait')
-    return () => executions.release(other)
+    await reach(() => work.length === 1, 'EXEC to wait')
+    return () => {
+      for (const other of others) other.finish()
+    }
   }
   const disconnect = (): Promise<void> => {
     client.socket.resetAndDestroy()
@@ -55,17 +52,18 @@ async function scene() {
   }
   client.send(`MULTI\r\n${'INCR n\r\n'.repeat(COMMANDS - 1)}WAIT 1 0\r\n`)
   await reach(() => client.received.split('QUEUED').length > COMMANDS, 'the queue')
-  return { client, waits, reach, hasFree, execBehindOther, disconnect }
+  return { work, client, waits, reach, hasFree, execBehindOther, disconnect }
 }
 
 test('an EXEC holds no memory during CLIENT PAUSE, and reserves it again afterwards', async () => {
-  const { waits, reach, hasFree, execBehindOther } = await scene()
+  const { work, waits, reach, hasFree, execBehindOther } = await scene()
   const endOther = await execBehindOther()
   const admin = await server.client()
   admin.send('CLIENT PAUSE 100000 WRITE\r\n')
   await reach(() => admin.received === '+OK\r\n', 'the pause')
   endOther()
-  await reach(hasFree, 'the release')
+  await reach(() => work.length === 0, 'the turn')
+  assert.ok(hasFree())
   admin.send('CLIENT UNPAUSE\r\n')
   await reach(() => waits.length > 0, 'the execution')
   assert.not(hasFree())
@@ -74,11 +72,13 @@ test('an EXEC holds no memory during CLIENT PAUSE, and reserves it again afterwa
 })
 
 test('a waiting EXEC gives up its place when its client disconnects', async () => {
-  const { hasFree, execBehindOther, disconnect } = await scene()
+  const { work, waits, execBehindOther, disconnect } = await scene()
   const endOther = await execBehindOther()
   await disconnect()
+  assert.is(work.length, 0)
   endOther()
-  assert.ok(hasFree())
+  clock.advance(1000)
+  assert.is(waits.length, 0)
 })
 
 for (const end of ['its next step', 'a timeout']) {
@@ -88,7 +88,7 @@ for (const end of ['its next step', 'a timeout']) {
     await reach(() => waits.length > 0, 'the execution')
     await disconnect()
     assert.not(hasFree())
-    if (end === 'a timeout') clock.advance(10_000)
+    if (end === 'a timeout') clock.advance(1000)
     else waits[0]?.(0)
     assert.ok(hasFree())
   })

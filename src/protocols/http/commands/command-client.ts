@@ -21,6 +21,9 @@ import type { ClientAccount } from '../../../connections/client-memory.ts'
 import type { Room } from '../../../connections/room-queue.ts'
 import { formatAddress } from '../../../lib/address.ts'
 import { TimeSlice } from '../../../lib/time-slice.ts'
+import type { CacheError } from '../../../model/errors.ts'
+import { OPEN_BRACKET } from '../../../requests/json-scanner.ts'
+import type { WorkTicket } from '../../../requests/work-limit.ts'
 import type { HttpConnection } from '../connection.ts'
 import type { Exchange } from '../exchange.ts'
 import { CommandReader } from './command-reader.ts'
@@ -51,6 +54,8 @@ const MAX_NAME_CHARS = 100
 export class CommandClient implements Output {
   readonly source: CommandReader
   readonly account: ClientAccount
+  readonly ticket: WorkTicket
+  readonly #exchange: Exchange
   readonly #context: CommandContext
   readonly #connection: HttpConnection
   readonly #session: Session
@@ -79,6 +84,8 @@ export class CommandClient implements Output {
     this.#connection = connection
     this.source = new CommandReader(Math.max(maxKeyBytes, maxValueBytes))
     this.account = connection.account
+    this.ticket = connection.ticket
+    this.#exchange = exchange
     this.#timeSlice = new TimeSlice(context.server.clock)
     this.#session = new Session({
       id: 0,
@@ -99,6 +106,18 @@ export class CommandClient implements Output {
 
   /** Executes the commands in `body` and responds, now or later. Throws `BODY_INVALID`. */
   serve(kind: RequestKind, body: Buffer, settings: RequestSettings): void {
+    // A list waits before its first command, because it can be refused only as a whole.
+    if (kind === 'command' || !mayHaveSeveral(body) || this.ticket.admits(2)) this.#open(kind, body, settings)
+    else {
+      const turn = (refusal: CacheError | null): void => {
+        if (refusal !== null) throw refusal
+        this.#open(kind, body, settings)
+      }
+      this.ticket.wait(2, this.#exchange.boundary.around(turn))
+    }
+  }
+
+  #open(kind: RequestKind, body: Buffer, settings: RequestSettings): void {
     if (this.#state === 'closed') return
     this.source.open(body, kind !== 'command')
     const session = this.#session
@@ -129,6 +148,17 @@ export class CommandClient implements Output {
       this.#scheduled = false
       this.#work()
     })
+  }
+
+  onTurn(refusal: CacheError | null): void {
+    if (refusal === null) {
+      this.#work()
+      return
+    }
+    this.#state = 'idle'
+    this.#commandWaiting = false
+    this.source.close()
+    this.#exchange.fail(refusal)
   }
 
   #buildControl(): SessionControl {
@@ -176,9 +206,9 @@ export class CommandClient implements Output {
   #execute(): void {
     while (this.#hasCommand() && !this.#yielded && !this.#response.isFull) {
       if (!this.#step()) {
-        // The command could not start. If no other command is in progress, a server-wide pause such
-        // as CLIENT PAUSE is the reason, so register to be resumed when it ends.
-        if (this.#dispatcher.idle) this.#context.paused.add(this)
+        // If the command waits neither for earlier ones nor for its turn, a server-wide pause such as
+        // CLIENT PAUSE is the reason, so register to be resumed when it ends.
+        if (this.#dispatcher.idle && this.#isServing && !this.ticket.isWaiting) this.#context.paused.add(this)
         return
       }
       if (this.source.remaining === 0) continue
@@ -219,7 +249,7 @@ export class CommandClient implements Output {
     const { source } = this
     if (!this.#commandWaiting) source.next()
     const hasBegun = source.refusal === null ? this.#begin(source.args) : this.#dispatcher.refuse(source.refusal)
-    this.#commandWaiting = !hasBegun
+    this.#commandWaiting = !hasBegun && this.#isServing
     return hasBegun
   }
 
@@ -275,4 +305,10 @@ export class CommandClient implements Output {
     this.#dispatcher.close()
     this.#context.paused.delete(this)
   }
+}
+
+/** Whether a list of commands may have more than one, judging by its opening brackets. */
+function mayHaveSeveral(body: Buffer): boolean {
+  const firstCommand = body.indexOf(OPEN_BRACKET, body.indexOf(OPEN_BRACKET) + 1)
+  return body.includes(OPEN_BRACKET, firstCommand + 1)
 }

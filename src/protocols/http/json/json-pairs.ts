@@ -27,13 +27,6 @@ import {
 /** Maximum number of pairs in a body. */
 export const MAX_PAIRS = 100_000
 
-/**
- * The memory, in bytes, that one parsed key-value pair uses while its request runs. That is many
- * times the size of a short pair in the JSON body. It applies if both key and value had to be
- * decoded.
- */
-const PAIR_BYTES = 450
-
 /** Maximum number of keys in the array that `POST /get` and `POST /delete` receive. */
 export const MAX_KEYS = 10_000
 
@@ -91,23 +84,18 @@ export class PairReader {
   }
 
   /**
-   * An upper bound for the memory, in bytes, that the unparsed key-value pairs of the body will
-   * need. The number of pairs is estimated by counting the colons in the rest of the body.
-   * O(pairs).
+   * An upper bound for the number of pairs in the body, from the commas that have not been read.
+   * O(commas).
    */
-  get unreadPairBytes(): number {
-    const body = this.#body
-    let pairs = 0
-    for (let at = body.indexOf(COLON, this.#scanner.at); at !== -1 && pairs < MAX_PAIRS; pairs++)
-      at = body.indexOf(COLON, at + 1)
-    return pairs * PAIR_BYTES
+  get maxPairs(): number {
+    return this.requests.length + maxItems(this.#body, MAX_PAIRS, this.#scanner.at)
   }
 
   /**
-   * Parses the next few hundred pairs. Returns true at the end of the body. Throws `CacheError` if
-   * the body is not JSON or exceeds a limit.
+   * Parses the next `pairs` pairs. Returns true at the end of the body. Throws `CacheError` if the
+   * body is not JSON or exceeds a limit.
    */
-  read(): boolean {
+  read(pairs: number = SLICE_PAIRS): boolean {
     const scanner = this.#scanner
     if (!this.#begun) {
       this.#begun = true
@@ -115,7 +103,7 @@ export class PairReader {
       if (scanner.take(CLOSE_BRACE)) return this.#ended()
     }
     const untilByte = scanner.at + SLICE_BYTES
-    for (let left = SLICE_PAIRS; left > 0 && scanner.at < untilByte; left--) {
+    for (let left = pairs; left > 0 && scanner.at < untilByte; left--) {
       this.#pair()
       if (scanner.take(COMMA)) continue
       scanner.expect(CLOSE_BRACE, 'the end of the object')
@@ -171,6 +159,17 @@ export class PairReader {
     if (this.#scanner.peek() !== -1) throw this.#scanner.error('unexpected data after the object')
     return true
   }
+}
+
+/**
+ * Returns an upper bound for the items of the JSON array or object in `body`, from the offset `at`
+ * on, without parsing them. The result is at most `limit`.
+ */
+export function maxItems(body: Buffer, limit: number, at: number = 0): number {
+  let items = 1
+  for (let comma = body.indexOf(COMMA, at); comma !== -1 && items < limit; items++)
+    comma = body.indexOf(COMMA, comma + 1)
+  return items
 }
 
 /** Reads a JSON string as a cache key. Throws `KEY_INVALID` if the key is empty or too long. */

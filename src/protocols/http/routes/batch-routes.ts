@@ -12,11 +12,20 @@ import { ByteWriter } from '../../../lib/bytes.ts'
 import { CacheError } from '../../../model/errors.ts'
 import { CLOSE_BRACE, COLON, COMMA, OPEN_BRACE } from '../../../requests/json-scanner.ts'
 import type { Exchange } from '../exchange.ts'
-import { MAX_KEYS, readKeys } from '../json/json-pairs.ts'
+import { MAX_KEYS, maxItems, readKeys } from '../json/json-pairs.ts'
 import { appendString, appendValue } from '../json/json-text.ts'
 import { JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
 import { ACK, DATABASE, MAX_STALE } from '../request/parameter.ts'
-import { BODY_ERRORS, CACHE_ERRORS, PAIRS, type Route, type RouteBody, type RouteParts, WRITE_ERRORS } from './route.ts'
+import {
+  BODY_ERRORS,
+  CACHE_ERRORS,
+  type Handler,
+  PAIRS,
+  type Route,
+  type RouteBody,
+  type RouteParts,
+  WRITE_ERRORS,
+} from './route.ts'
 
 export function batchRoutes(parts: RouteParts): Route[] {
   const { maxKeyBytes } = parts.cache.limits
@@ -45,7 +54,7 @@ export function batchRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: ['KEY_INVALID', 'MESSAGE_TOO_LARGE', ...BODY_ERRORS, ...CACHE_ERRORS],
-      handle: (exchange, sent) => getPairs(parts, exchange, sent),
+      handle: inTurn((exchange, sent) => getPairs(parts, exchange, sent)),
     },
     {
       method: 'POST',
@@ -71,9 +80,14 @@ export function batchRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: ['KEY_INVALID', ...BODY_ERRORS, ...WRITE_ERRORS],
-      handle: (exchange, sent) => deleteKeys(maxKeyBytes, exchange, sent),
+      handle: inTurn((exchange, sent) => deleteKeys(maxKeyBytes, exchange, sent)),
     },
   ]
+}
+
+/** Returns a handler that parses its list of keys only once the work limit has admitted it. */
+function inTurn(handle: (exchange: Exchange, body: Buffer) => void): Handler {
+  return (exchange, body) => exchange.cache.inTurn(maxItems(body, MAX_KEYS), () => handle(exchange, body))
 }
 
 function getPairs({ cache, outputBufferLimitBytes }: RouteParts, exchange: Exchange, body: Buffer): void {
@@ -100,9 +114,10 @@ function getPairs({ cache, outputBufferLimitBytes }: RouteParts, exchange: Excha
   })
 }
 
-async function deleteKeys(maxKeyBytes: number, exchange: Exchange, body: Buffer): Promise<void> {
+function deleteKeys(maxKeyBytes: number, exchange: Exchange, body: Buffer): void {
   const ack = exchange.parameter(ACK) ?? exchange.cache.ack
   const keys = readKeys(body, maxKeyBytes)
-  const deleted = await deleteMany(exchange.cache, exchange.context.clock, keys, ack, exchange)
-  exchange.send(200, JSON_TYPE, `{"deleted":${deleted}}`)
+  deleteMany(exchange.cache, exchange.context.clock, keys, ack, exchange)
+    .then((deleted) => exchange.send(200, JSON_TYPE, `{"deleted":${deleted}}`))
+    .catch((error) => exchange.fail(error))
 }

@@ -3,7 +3,7 @@
  * everything.
  */
 
-import type { SetManyResult } from '../../../cache/cache.ts'
+import type { SetManyResult, SetRequest } from '../../../cache/cache.ts'
 import { ExpiryMode, Flag, Op } from '../../../cache/operation.ts'
 import { run } from '../../../cache/promises.ts'
 import { clientGone } from '../../../cache/response-room.ts'
@@ -212,32 +212,26 @@ function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   const ack = exchange.parameter(ACK) ?? exchange.cache.ack
   const tags = exchange.parameter(CACHE_TAG)
   if (body.length === 0) throw new CacheError('BODY_INVALID', 'the body is empty: send a JSON object of pairs')
-  readAndSet(exchange, new PairReader(body, ttlMs, cache.limits, ack, exchange), tags)
+  const reader = new PairReader(body, ttlMs, cache.limits, ack, exchange)
+  // A single pair never waits, however many commas its value has.
+  if (reader.read(1)) setPairs(exchange, reader.requests, tags)
+  else exchange.cache.inTurn(reader.maxPairs, () => readAndSet(exchange, reader, tags))
 }
 
-/**
- * Parses the body a part at a time, each as a step of the request queue, and then sets the
- * pairs. Parsed pairs take far more memory than their JSON text, so a long body first waits until
- * enough client memory is free (backpressure).
- */
+/** Parses the body a part at a time, each as a step of the request queue, and then sets the pairs. */
 function readAndSet(exchange: Exchange, reader: PairReader, tags: Buffer | null): void {
-  try {
-    if (!reader.read()) {
-      const { context, room } = exchange
-      const readOn = (): void => context.clock.queue.add(() => readAndSet(exchange, reader, tags))
-      if (room.account.isClosed) throw clientGone()
-      if (room.isTaken) readOn()
-      else room.wait(reader.unreadPairBytes, (error) => (error === null ? readOn() : exchange.fail(error)))
-      return
-    }
-    const requests = tags === null ? reader.requests : reader.requests.map((request) => ({ ...request, tags }))
-    exchange.cache.setMany(requests, (error, result) => {
-      if (error !== null) exchange.fail(error)
-      else sendResult(exchange, result)
-    })
-  } catch (error) {
-    exchange.fail(error)
-  }
+  const { boundary, connection, context } = exchange
+  if (reader.read()) setPairs(exchange, reader.requests, tags)
+  else if (connection.isClosed) throw clientGone()
+  else context.clock.queue.add(boundary.around(() => readAndSet(exchange, reader, tags)))
+}
+
+function setPairs(exchange: Exchange, pairs: readonly SetRequest[], tags: Buffer | null): void {
+  const requests = tags === null ? pairs : pairs.map((request) => ({ ...request, tags }))
+  exchange.cache.setMany(requests, (error, result) => {
+    if (error !== null) exchange.fail(error)
+    else sendResult(exchange, result)
+  })
 }
 
 async function increment(exchange: Exchange): Promise<void> {

@@ -115,7 +115,8 @@ class Client {
   constructor(server: Server) {
     this.server = server
     this.#writer = new ReplyWriter({ take: (bytes, end) => this.#take(bytes, end) }, 4096)
-    const account = clientMemory().open({ description: 'near cache', evict: () => {}, measureOutput: () => 0 }, NO_FLOW)
+    const memory = clientMemory({}, server.instance.clock)
+    const account = memory.open({ description: 'near cache', evict: () => {}, measureOutput: () => 0 }, NO_FLOW)
     const control = {
       ended: false,
       fail: (error: unknown) => {
@@ -127,8 +128,10 @@ class Client {
       reply: () => this.#reply(),
       source: this.#source,
       account,
+      ticket: memory.work.newTicket(),
       replied: (one) => one.release(),
       proceed: () => this.#execute(),
+      onTurn: () => this.#execute(),
     })
     this.#send(null, 'CLIENT', 'TRACKING', 'ON')
   }

@@ -1,0 +1,44 @@
+/** How many keys a command counts for in the work limit (`requests/work-limit.ts`). */
+import { FAN_OUT_KEYS, KEY_BYTES } from '../../requests/work-limit.ts'
+import type { Arguments } from '../arguments.ts'
+import type { ResolvedCommand } from '../table/command-table.ts'
+import { keyAfter } from '../table/key-positions.ts'
+import { PART_KEYS } from './long-command.ts'
+import { type MultiQueue, NOT_QUEUED } from './multi-queue.ts'
+
+/**
+ * What a command without keys counts for, or one that is only queued after MULTI. So the handshake
+ * of a client library is less than the one key that never waits.
+ */
+const LIGHT_KEYS = 1 / 16
+/** A script can do something for each argument, so this many arguments count as a key. */
+const SCRIPT_ARGUMENTS_PER_KEY = 8
+
+/** The commands without keys that go through the keys of all members. */
+const FAN_OUTS: ReadonlySet<string> = new Set([
+  'keys',
+  'scan',
+  'search',
+  'export',
+  'invalidate',
+  'flush',
+  'flushall',
+  'flushdb',
+])
+
+/** `queue` holds the commands since MULTI, and is `null` outside a transaction. */
+export function workOf(command: ResolvedCommand | undefined, args: Arguments, queue: MultiQueue | null): number {
+  if (command === undefined || (queue !== null && !NOT_QUEUED.has(command.name))) return LIGHT_KEYS
+  if (command.name === 'exec') return Math.floor((queue?.executionBytes ?? 0) / KEY_BYTES) || LIGHT_KEYS
+  if (FAN_OUTS.has(command.name)) return FAN_OUT_KEYS
+  if (command.publishes) return 1
+  const { action, row } = command
+  if (action.kind === 'many' && row.keys[1] < 0) {
+    const keys = Math.ceil((args.count - 1) / row.keys[2])
+    return action.atomic ? keys : Math.min(keys, PART_KEYS)
+  }
+  let keys = 0
+  for (let i = keyAfter(row, args, 0); i > 0; i = keyAfter(row, args, i)) keys++
+  if (action.kind !== 'direct' || action.script === undefined) return keys || LIGHT_KEYS
+  return Math.max(1, keys, Math.floor(args.count / SCRIPT_ARGUMENTS_PER_KEY))
+}
