@@ -60,10 +60,12 @@ async function run({ options, container, advice, otlpProtocol }: ProcessOptions)
     }
     if (stopping) return
     stopping = true
-    clock.after(options.stopTimeoutMs, () => {
+    // Unlike the timers of `clock`, this one keeps the process running. Without it, Node.js would
+    // exit with 0 as soon as the ports are closed and a step of the stop waits only for a timer.
+    setTimeout(() => {
       logger.error({ stopTimeoutMs: options.stopTimeoutMs }, 'stop timed out: exiting now')
       process.exit(1)
-    })
+    }, options.stopTimeoutMs)
     server.stop().then(
       () => process.exit(0),
       (error: Error) => {
