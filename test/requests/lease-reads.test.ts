@@ -201,7 +201,7 @@ test('waiters share their attempts, and end with their time, their client or the
   assert.equal([...told], ['first: token', 'gone: nothing', 'impatient: nothing', 'next: token', 'others: TRY_AGAIN'])
 })
 
-scene('HTTP: the token is a header of the read, and a condition of PUT and DELETE', async ({ http, stats }) => {
+scene('HTTP: the token is a header of the read, and a condition of PUT and DELETE', async ({ ask, http, stats }) => {
   const take = async (status: number, lease = '1s') => {
     const response = await http('GET', { 'cache-lease': lease })
     assert.is(response.status, status)
@@ -214,8 +214,9 @@ scene('HTTP: the token is a header of the read, and a condition of PUT and DELET
   const waiting = http('GET', { 'cache-lease': '1s; wait=1m' })
   await until(() => stats().getsTotal === 4, 'the waiter')
   assert.is((await http('PUT', { ...token, 'if-match': '*' }, 'v')).status, 400)
-  assert.is((await http('PUT', { ...token, 'cache-control': 'max-age=5' }, 'v')).status, 200)
+  assert.is((await http('PUT', token, 'v')).status, 200)
   assert.is(await (await waiting).text(), 'v')
+  await ask('EXPIRE', 'k', 5)
   assert.is((await http('DELETE', await take(200, '1s; refresh=10s'))).status, 204)
   await take(200)
   for (const wrong of ['0', '6m', 'soon', '1s; stale=1']) await take(400, wrong)

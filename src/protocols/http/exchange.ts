@@ -31,10 +31,10 @@ import { commandErrorBody, errorBody, toCacheError } from './error-response.ts'
 import type { HttpCounters, HttpRoute } from './http-stats.ts'
 import { isPlainString, valueAsJson } from './json/json-text.ts'
 import { JSON_TYPE, TEXT_TYPE } from './request/media-type.ts'
-import { CACHE_CONTROL, DATABASE, type Parameter, TTL } from './request/parameter.ts'
+import { DATABASE, type Parameter, TTL } from './request/parameter.ts'
 import { RequestGuard } from './request/request-guard.ts'
 import { keyOf, localTarget, pathOf, Query } from './request/request-target.ts'
-import { bodyOf, type CheckedRoute, hasMaxAge, refusalOfHead } from './request/route-check.ts'
+import { bodyOf, type CheckedRoute, refusalOfHead } from './request/route-check.ts'
 import type { HttpRequest } from './wire/request.ts'
 
 /**
@@ -270,9 +270,12 @@ export class Exchange implements Requester {
     return text === null ? null : parameter.parse(text)
   }
 
-  /** Returns the TTL of a write from `ttl`, or else from `Cache-Control`. `null` without both. */
+  /**
+   * Returns the TTL of a write, or `null`. `Cache-Control: max-age` does not count, because
+   * `fetch` and proxies add that header by themselves.
+   */
   ttlMs(): number | null {
-    return this.parameter(TTL) ?? (hasMaxAge(this.request) ? this.parameter(CACHE_CONTROL) : null)
+    return this.parameter(TTL)
   }
 
   /** Returns the decoded text of a parameter without validating it. */

@@ -212,32 +212,6 @@ export const IF_NONE_MATCH = tagsParameter(
 )
 
 /**
- * Matches `max-age` and its seconds, with or without quotes. RFC 9111 recommends that recipients
- * accept both.
- */
-const MAX_AGE = /^max-age=("?)(\d+)\1$/i
-
-/**
- * The `Cache-Control` header of a write, parsed to the TTL in milliseconds that `max-age` gives, or
- * to `null` without that directive. A malformed directive that contains `max-age` is an error,
- * because ignoring it would leave a key that never expires.
- */
-export const CACHE_CONTROL: Parameter<number | null> = {
-  name: 'Cache-Control',
-  in: 'header',
-  description: '`max-age=<seconds>` sets the time to live if `ttl` is not given. Other directives are ignored.',
-  schema: { type: 'string' },
-  error: 'TTL_INVALID',
-  parse: (text) => {
-    const directive = text.split(',').find((each) => /max-age/i.test(each))
-    if (directive === undefined) return null
-    const seconds = MAX_AGE.exec(directive.trim())?.[2]
-    if (seconds !== undefined) return parseTtlMs(seconds)
-    throw new CacheError('TTL_INVALID', 'max-age must be a whole number of seconds, as in "public, max-age=60"')
-  },
-}
-
-/**
  * Describes the key in a path for the OpenAPI document. Routes read the key as bytes with
  * `Exchange.key()`, so `parse` is never called.
  */

@@ -85,7 +85,7 @@ export class RequestGuard {
   }
 }
 
-export function isFromBrowser(request: HttpRequest): boolean {
+function isFromBrowser(request: HttpRequest): boolean {
   return request.header('origin') !== undefined || request.header('user-agent')?.startsWith('Mozilla/') === true
 }
 

@@ -1,14 +1,13 @@
 /** Route check: refuses headers and bodies that the route of a request cannot honour. */
 
-import { EACH_COMMAND, type Permission } from '../../../connections/client-login.ts'
+import type { Permission } from '../../../connections/client-login.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { CacheError } from '../../../model/errors.ts'
 import type { HttpRoute } from '../http-stats.ts'
 import type { HttpRequest } from '../wire/request.ts'
 import { LEASE, LEASE_TOKEN } from './lease.ts'
 import { JSON_FORM, mediaTypeOf } from './media-type.ts'
-import { CACHE_CONTROL, CACHE_TAG, IF_MATCH, IF_NONE_MATCH, type Parameter } from './parameter.ts'
-import { isFromBrowser } from './request-guard.ts'
+import { CACHE_TAG, IF_MATCH, IF_NONE_MATCH, type Parameter } from './parameter.ts'
 
 /** The part of a `Route` against which requests are checked. */
 export interface CheckedRoute {
@@ -40,18 +39,13 @@ const EMPTY_JSON = /^(?:\{\}|null)?$/
  * proceed.
  */
 export function refusalOfHead(route: CheckedRoute, request: HttpRequest): CacheError | null {
-  const { method, permission, parameters, body } = route
+  const { method, parameters, body } = route
   for (const header of method === 'GET' ? READ_HEADERS : WRITE_HEADERS) {
     if (request.header(header.name) === undefined || parameters.includes(header)) continue
     const name = header.name.toLowerCase()
     return new CacheError('REQUEST_INVALID', `this route does not support the header ${name}: see /docs`)
   }
   if (body === undefined) return null
-  // Only a route that can store a value could drop a TTL.
-  const mayStore = permission === 'set' || permission === EACH_COMMAND
-  if (mayStore && !parameters.includes(CACHE_CONTROL) && hasMaxAge(request)) {
-    return new CacheError('REQUEST_INVALID', 'this route does not support max-age in cache-control: see /docs')
-  }
   if ((request.header('content-encoding')?.toLowerCase() ?? 'identity') !== 'identity') {
     return new CacheError('MEDIA_TYPE_UNSUPPORTED', 'send the body as it is, without a content encoding')
   }
@@ -61,15 +55,6 @@ export function refusalOfHead(route: CheckedRoute, request: HttpRequest): CacheE
     return new CacheError('REQUEST_INVALID', 'Content-Range is not supported: send the whole value in one request')
   }
   return null
-}
-
-/**
- * Whether the client has set `max-age`. Browsers add `max-age=0` by themselves, for example to a
- * conditional request. From other clients, it is an invalid TTL: the value must not stay forever.
- */
-export function hasMaxAge(request: HttpRequest): boolean {
-  const text = request.header(CACHE_CONTROL.name)
-  return text !== undefined && /max-age/i.test(text) && !(text === 'max-age=0' && isFromBrowser(request))
 }
 
 /**

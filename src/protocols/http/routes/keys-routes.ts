@@ -15,7 +15,7 @@ import { checkLength, decodeBase64, readKey, readValue } from '../json/json-pair
 import { type ObjectSchema, readProperties, readText } from '../json/json-properties.ts'
 import { appendString, appendValue } from '../json/json-text.ts'
 import { JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
-import { ACK, CACHE_CONTROL, CACHE_TAG, DATABASE, keyParameter, MAX_STALE, TTL } from '../request/parameter.ts'
+import { ACK, CACHE_TAG, DATABASE, keyParameter, MAX_STALE, TTL } from '../request/parameter.ts'
 import { ANY_JSON, BODY_ERRORS, CACHE_ERRORS, type Route, type RouteParts, WRITE_ERRORS } from './route.ts'
 
 const OPEN_KEY = Buffer.from('{"key":')
@@ -53,7 +53,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       operationId: 'createKey',
       tag: 'keys',
       summary: 'Sets a key to a JSON value',
-      parameters: [DATABASE, TTL, CACHE_CONTROL, CACHE_TAG, ACK],
+      parameters: [DATABASE, TTL, CACHE_TAG, ACK],
       body: {
         description: 'The key and any JSON value.',
         required: true,
@@ -104,7 +104,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       operationId: 'setBase64',
       tag: 'base64',
       summary: 'Sets a key to bytes, given in base64',
-      parameters: [key, DATABASE, TTL, CACHE_CONTROL, CACHE_TAG, ACK],
+      parameters: [key, DATABASE, TTL, CACHE_TAG, ACK],
       body: {
         description: 'The value in base64, with padding.',
         required: true,

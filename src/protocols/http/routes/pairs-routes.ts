@@ -22,7 +22,6 @@ import { JSON_FORM, JSON_TYPE, OCTETS_TYPE, TEXT_TYPE, VALUE_FORMS } from '../re
 import {
   ACK,
   BY,
-  CACHE_CONTROL,
   CACHE_TAG,
   cursorParameter,
   DATABASE,
@@ -99,7 +98,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       summary: 'Sets one or more keys to JSON values',
       description:
         'Numbers keep their digits. `{"$base64":"..."}` sets bytes. All pairs are validated before the first one is written. If some pairs then cannot be written or acknowledged, the response is an error that lists their keys.',
-      parameters: [DATABASE, TTL, CACHE_CONTROL, CACHE_TAG, ACK],
+      parameters: [DATABASE, TTL, CACHE_TAG, ACK],
       body: { description: 'Keys and values.', required: true, contents: [ALL] },
       responses: [
         {
@@ -178,7 +177,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       summary: 'Adds a number to the value of a key',
       description:
         'A missing key counts as 0. `ttl` applies only if the value has no TTL, so the counter starts again when the time is over.',
-      parameters: [keyParameter(limits.maxKeyBytes), DATABASE, BY, TTL, CACHE_CONTROL, ACK],
+      parameters: [keyParameter(limits.maxKeyBytes), DATABASE, BY, TTL, ACK],
       responses: [
         {
           status: 200,

@@ -29,7 +29,6 @@ import { LEASE, LEASE_TOKEN } from '../request/lease.ts'
 import { JSON_FORM, JSON_TYPE, mediaTypeOf, OCTETS_TYPE, TEXT_TYPE } from '../request/media-type.ts'
 import {
   ACK,
-  CACHE_CONTROL,
   CACHE_TAG,
   DATABASE,
   IF_MATCH,
@@ -76,7 +75,7 @@ export function rawValueRoutes(parts: RouteParts): Route[] {
     summary,
     description:
       'The body replaces the old value, its TTL and its tags. With `Content-Type: application/json`, it is stored as JSON, as by `POST /set`. With any other media type, it is stored as bytes, and the type is not kept. `Content-Range` is refused. `PUT` and `POST` do the same. For generated clients, this document has one format for each: JSON for `PUT`, bytes for `POST`.',
-    parameters: [key, DATABASE, TTL, CACHE_CONTROL, CACHE_TAG, KEEP, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
+    parameters: [key, DATABASE, TTL, CACHE_TAG, KEEP, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
     body: {
       description: `The value, at most ${limits.maxValueBytes} bytes.`,
       required: false,

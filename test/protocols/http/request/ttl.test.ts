@@ -1,7 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CacheError } from '../../../../src/model/errors.ts'
-import { CACHE_CONTROL } from '../../../../src/protocols/http/request/parameter.ts'
 import { MAX_TTL_MS, parseTtlMs } from '../../../../src/protocols/http/request/ttl.ts'
 
 const test = suite('ttl')
@@ -57,33 +56,6 @@ test('an invalid, empty or too long duration is rejected', () => {
 
 test('the error for a TTL that is too long contains the limit', () => {
   assert.throws(() => parseTtlMs('11000d'), /at most 10 years/)
-})
-
-test('max-age may be quoted, must be a number, and other directives are ignored', () => {
-  for (const text of ['max-age=20', 'max-age="20"', 'no-cache, MAX-AGE=20', 'max-age=20, public']) {
-    assert.is(CACHE_CONTROL.parse(text), 20_000, text)
-  }
-  assert.is(CACHE_CONTROL.parse('no-cache, s-maxage=5'), null)
-  for (const text of [
-    'max-age=abc',
-    'max-age=',
-    'max-age',
-    'max-age="20',
-    'max-age=20"',
-    'max-age=1.5',
-    'max-age=0',
-    'max-age=5m',
-    'max-age = 20',
-    'max-age:20',
-    'public; max-age=20',
-    'public max-age=20',
-  ]) {
-    assert.throws(
-      () => CACHE_CONTROL.parse(text),
-      (error: CacheError) => error.code === 'TTL_INVALID',
-      text,
-    )
-  }
 })
 
 test.run()

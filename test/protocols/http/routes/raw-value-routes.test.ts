@@ -9,6 +9,7 @@ import { FAKE_MS, FAKE_WRITER, FakeCache } from '../../../support/fake-cache.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
 import { call, type HttpResponse } from '../../../support/http-client.ts'
 import { localCache } from '../../../support/local-cache.ts'
+import { respClient } from '../../../support/resp-server.ts'
 import { httpServer } from '../harness.ts'
 
 interface Context {
@@ -125,60 +126,47 @@ test('a large value is 413, an invalid key 400, and nothing is written', async (
   assert.is(code(await call(port, '/v1/k', { body: '1' })), '507 out_of_memory')
 })
 
-test('ttl, or else max-age, sets the TTL', async ({ port, cache }) => {
-  const cases: [query: string, cacheControl: string | undefined, ms: number | null][] = [
-    ['', undefined, null],
-    ['?ttl=500ms', undefined, 500],
-    ['', 'max-age=60', 60_000],
-    ['', 'no-transform, Max-Age=5', 5000],
-    ['', 'no-cache', null],
-    ['?ttl=1', 'max-age=60', 1000],
-  ]
-  for (const [query, cacheControl, ms] of cases) {
-    const headers = cacheControl === undefined ? {} : { 'cache-control': cacheControl }
-    assert.is((await call(port, `/v1/k${query}`, { method: 'PUT', body: 'v', headers })).status, 200)
+test('ttl sets the TTL', async ({ port, cache }) => {
+  for (const [query, ms] of [
+    ['', null],
+    ['?ttl=500ms', 500],
+  ] as const) {
+    assert.is((await call(port, `/v1/k${query}`, { method: 'PUT', body: 'v' })).status, 200)
     assert.is(cache.held.get('k')?.ttlMs, ms)
   }
   cache.held.clear()
-  for (const [path, cacheControl] of [
-    ['/v1/k?ttl=0', ''],
-    ['/v1/k?ttl=x', ''],
-    ['/v1/k', 'max-age=0'],
-    ['/v1/k', 'max-age=99999999999'],
-  ] as const) {
-    const answer = await call(port, path, { method: 'PUT', body: 'v', headers: { 'cache-control': cacheControl } })
+  for (const ttl of ['0', 'x', '99999999999']) {
+    const answer = await call(port, `/v1/k?ttl=${ttl}`, { method: 'PUT', body: 'v' })
     assert.is(code(answer), '400 ttl_invalid')
     assert.match(answer.text, /10 years|ms, s, m, h or d/)
   }
   assert.is(cache.held.size, 0)
 })
 
-test('the other writes take max-age too, or refuse it', async () => {
-  const server = httpServer({ cache: localCache().cache })
+test('every write ignores the max-age that fetch or a proxy has added', async () => {
+  const { cache } = localCache()
+  const server = httpServer({ cache, commands: respClient({ cache }).commands })
   const port = await server.listen('127.0.0.1', 0)
-  const headers = { 'cache-control': 'max-age=60' }
   try {
-    for (const [key, path, body] of [
-      ['a', '/set', '{"a":1}'],
-      ['b', '/keys', '{"key":"b","value":1}'],
-      ['c', '/v1/keys/c', '{"value":"eA=="}'],
-      ['d', '/incr/d', ''],
-    ] as const) {
-      await call(port, path, { method: 'POST', body, headers })
-      assert.ok(Number((await call(port, `/v1/${key}`)).headers['x-jackdaw-ttl-ms']) > 0, path)
+    // `fetch` sends the first with `cache: 'no-cache'`, and Squid adds the second.
+    for (const maxAge of ['max-age=0', 'max-age=259200']) {
+      for (const [key, path, body] of [
+        ['a', '/set', '{"a":1}'],
+        ['b', '/keys', '{"key":"b","value":1}'],
+        ['c', '/v1/keys/c', '{"value":"eA=="}'],
+        ['d', '/incr/d', ''],
+        ['e', '/v1/e', 'v'],
+        ['f', '/pipeline', '[["SET","f","1"]]'],
+      ] as const) {
+        const written = await call(port, path, { method: 'POST', body, headers: { 'cache-control': maxAge } })
+        assert.ok(written.status < 300, `${path} with ${maxAge}: ${written.text}`)
+        const { status, headers } = await call(port, `/v1/${key}`)
+        assert.equal([status, headers['x-jackdaw-ttl-ms']], [200, undefined], path)
+      }
     }
-    assert.is((await call(port, '/pipeline', { body: '[["SET","e","1"]]', headers })).status, 400)
-    assert.is((await call(port, '/get', { body: '["a"]', headers })).status, 200)
-    assert.is((await call(port, '/v1/a', { method: 'PATCH', headers })).status, 400)
   } finally {
     await server.close(0)
   }
-})
-
-test('the max-age=0 that a browser adds to a conditional write is not a TTL', async ({ port, cache }) => {
-  const headers = { 'user-agent': 'Mozilla/5.0', 'if-none-match': '*', 'cache-control': 'max-age=0' }
-  assert.is((await call(port, '/v1/k', { method: 'PUT', body: 'v', headers })).status, 200)
-  assert.is(cache.held.get('k')?.ttlMs, null)
 })
 
 test('JSON is stored as JSON, and is updated under a condition', async ({ port, cache }) => {
