@@ -240,19 +240,13 @@ export class HttpConnection implements FlowConnection, ResponseSink, RefusableCl
     this.#finish()
   }
 
-  /**
-   * Begins a streamed response with status 200. `trailer` is the name of the trailer field to
-   * announce, if any.
-   */
-  beginStream(type: string, trailer: string | null): void {
+  /** Begins a streamed response with status 200. */
+  beginStream(type: string): void {
     if (this.#state !== 'serving') return
     const { method, version } = this.request
     this.#stream = method === 'HEAD' ? 'omitted' : version === '1.1' ? 'chunked' : 'plain'
     if (this.#stream === 'plain') this.request.keepAlive = false
-    if (this.#stream === 'chunked') {
-      if (trailer !== null) this.header('trailer', trailer)
-      this.header('transfer-encoding', 'chunked')
-    }
+    if (this.#stream === 'chunked') this.header('transfer-encoding', 'chunked')
     this.#context.output.append(this, this.#head(200, contentTypeLines(type)), NO_BYTES)
     this.#proceed()
   }
@@ -274,7 +268,11 @@ export class HttpConnection implements FlowConnection, ResponseSink, RefusableCl
     this.#proceed()
   }
 
-  /** Ends a streamed response. The trailer is only sent if the response uses chunked encoding. */
+  /**
+   * Ends a streamed response. The trailer is only sent if the response uses chunked encoding. No
+   * `Trailer` header announces it, because a proxy in Node.js fails on that header if its own
+   * client uses HTTP/1.0.
+   */
   endStream(trailer?: readonly [name: string, value: string]): void {
     if (this.#stream === null) return
     if (this.#stream === 'chunked') {

@@ -315,9 +315,9 @@ export class Exchange implements Requester {
   }
 
   /** Starts a response of unknown length, which the caller must end or destroy. */
-  beginStream(type: string, trailer: string | null = null): ResponseStream {
+  beginStream(type: string): ResponseStream {
     this.#count(200)
-    this.#connection.beginStream(type, trailer)
+    this.#connection.beginStream(type)
     return this.#connection
   }
 

@@ -149,7 +149,7 @@ export class ScanResponse {
     }
     this.#probedMs = context.clock.now()
     if (this.#out.length === 0) this.#out.u8(SPACE)
-    this.#stream ??= this.#exchange.beginStream(JSON_TYPE, SKIPPED_KEYS_HEADER)
+    this.#stream ??= this.#exchange.beginStream(JSON_TYPE)
     if (isHead) {
       this.#stream.endStream()
       this.#end()

@@ -98,7 +98,7 @@ test('a streamed response has this count in a trailer, except with HTTP/1.0', as
   assert.match(await raw(port, 'GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n'), /\r\n0\r\n\r\n$/)
   cache.put(Buffer.from([0xff]), '1')
   const streamed = await raw(port, 'GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n')
-  assert.match(streamed, /^HTTP\/1.1 200 OK\r\n.*trailer: x-jackdaw-skipped-keys\r\n/s)
+  assert.not.match(streamed, /^trailer:/im, 'a proxy in Node.js cannot forward this header to HTTP/1.0')
   assert.match(streamed, /\r\n0\r\nx-jackdaw-skipped-keys: 1\r\n\r\n$/)
   const old = await raw(port, 'GET / HTTP/1.0\r\nHost: x\r\n\r\n')
   assert.match(old, /^HTTP\/1.1 200 OK\r\n(?!.*skipped-keys).*"\}$/s)
