@@ -347,16 +347,12 @@ spec:
               cpu: 250m
               memory: 768Mi
           volumeMounts:
-            - name: tmp
-              mountPath: /tmp
             # Mounts the whole folder, because Kubernetes does not update files that are mounted
             # with subPath.
             - name: member-keys
               mountPath: /etc/jackdaw/members
               readOnly: true
       volumes:
-        - name: tmp
-          emptyDir: {}
         - name: member-keys
           secret:
             secretName: jackdaw-members

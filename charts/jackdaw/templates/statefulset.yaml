@@ -166,8 +166,6 @@ spec:
           resources:
             {{- include "jackdaw.resources" . | nindent 12 }}
           volumeMounts:
-            - name: tmp
-              mountPath: /tmp
             {{- if include "jackdaw.hasVolumes" . }}
             - name: data
               mountPath: /data
@@ -199,8 +197,6 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       volumes:
-        - name: tmp
-          emptyDir: {}
         {{- with include "jackdaw.memberSecret" . | fromYaml }}
         - name: member-keys
           secret:

@@ -12,7 +12,7 @@ tests:
   - it: accepts that if the verification of members is turned off
     set: { auth.existingSecret: "{{ .Release.Name }}-login", members.verify: "off" }
     asserts:
-      - equal: { path: "spec.template.spec.volumes[2].secret.secretName", value: jackdaw-login }
+      - equal: { path: "spec.template.spec.volumes[1].secret.secretName", value: jackdaw-login }
   - it: refuses a password that would differ in each rendering
     set: { auth.enabled: true, members.existingSecret: keys }
     asserts:

@@ -46,7 +46,7 @@ tests:
     kubernetesProvider: *empty
     asserts:
       - equal:
-          path: spec.template.spec.volumes[1].secret
+          path: spec.template.spec.volumes[0].secret
           value: { secretName: jackdaw-members, defaultMode: 288, items: [{ key: keys, path: keys }] }
   - it: is not created if there is an existing secret
     template: templates/member-secret.yaml

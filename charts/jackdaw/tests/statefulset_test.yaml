@@ -285,6 +285,9 @@ tests:
           content:
             name: JACKDAW_KUBERNETES_SELECTOR
           any: true
+  - it: has no emptyDir, for which a drain and the cluster autoscaler would refuse to evict the pod
+    asserts:
+      - notExists: { path: "spec.template.spec.volumes[*].emptyDir" }
   - it: passes updatePartition
     set:
       updatePartition: 2

@@ -30,7 +30,8 @@ const ATTEMPT_MS = 1_000
 const SHOWN = 5
 /** How often all pods are asked for every contested key after they see each other. */
 const ROUNDS = 5
-const SIDE_FILE = '/tmp/written-alone.json'
+/** The root file system of a pod is read-only. */
+const SIDE_FILE = '/dev/shm/written-alone.json'
 
 export const nodeCut: Scenario = {
   name: 'after a worker was disconnected, the majority keeps its writes, and every key has one value',

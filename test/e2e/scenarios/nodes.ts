@@ -44,7 +44,7 @@ async function drain({ kube, note }: Context, node: string): Promise<void> {
   const startedAt = performance.now()
   try {
     // Only pods of the release, because the ingress may run on the same node.
-    const what = ['--pod-selector', kube.selector, '--ignore-daemonsets', '--delete-emptydir-data']
+    const what = ['--pod-selector', kube.selector, '--ignore-daemonsets']
     await run('kubectl', ['drain', node, ...what, '--timeout=150s'], { timeoutMs: 160_000 })
     await kube.settled(90)
   } finally {

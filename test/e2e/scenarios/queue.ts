@@ -65,7 +65,7 @@ export const queueRestored: Scenario = {
 /** With three workers, the evicted pod stays pending until its node is uncordoned. */
 async function drain(kube: Kube, node: string): Promise<void> {
   try {
-    await run('kubectl', ['drain', node, '--pod-selector', kube.selector, '--delete-emptydir-data'], WAITING)
+    await run('kubectl', ['drain', node, '--pod-selector', kube.selector], WAITING)
   } finally {
     await run('kubectl', ['uncordon', node])
   }
