@@ -232,7 +232,7 @@ minReadySeconds: 5
 updatePartition: 0
 
 # Requests and limits of the container. Do not set a CPU limit: it pauses the process, and other
-# members may suspect it.
+# members may suspect it. If the namespace requires one, set `limits.cpu: 2`.
 resources:
   requests:
     # -- CPU that a node must have free for the pod.

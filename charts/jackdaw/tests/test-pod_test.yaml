@@ -11,6 +11,14 @@ tests:
       - equal: { path: 'metadata.labels["app.kubernetes.io/name"]', value: jackdaw-test }
       - equal: { path: 'metadata.annotations["helm.sh/hook"]', value: test }
       - equal: { path: spec.securityContext.runAsNonRoot, value: true }
+  - it: has no CPU limit by default
+    asserts:
+      - notExists: { path: "spec.containers[0].resources.limits.cpu" }
+  - it: has the CPU limit of the members, which a quota may require
+    set:
+      resources.limits.cpu: 2
+    asserts:
+      - equal: { path: "spec.containers[0].resources.limits.cpu", value: "2" }
   - it: finds the members by DNS, so that it also works after scaling
     asserts:
       - contains: { path: "spec.containers[0].env", content: { name: MEMBERS, value: jackdaw-headless.caches.svc } }

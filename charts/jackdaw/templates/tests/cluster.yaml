@@ -64,6 +64,10 @@ spec:
           cpu: 10m
           memory: 64Mi
         limits:
+          {{- /* A namespace that requires a CPU limit of the members requires one of this pod too. */}}
+          {{- with ((.Values.resources).limits).cpu }}
+          cpu: {{ quote . }}
+          {{- end }}
           memory: 256Mi
   {{- with .Values.nodeSelector }}
   nodeSelector:
