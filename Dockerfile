@@ -23,10 +23,10 @@ LABEL org.opencontainers.image.title="Jackdaw" \
       org.opencontainers.image.licenses="MIT"
 RUN apt-get update && apt-get install --yes --no-install-recommends libjemalloc2 \
     && rm -rf /var/lib/apt/lists/*
-# Entries are stored outside the JavaScript heap (maxMemoryBytes). src/launcher/node-flags.ts explains
-# the flags, and the variables that let released memory go back to the system.
+# src/launcher/node-flags.ts explains the variables that let released memory go back to the system.
+# NODE_OPTIONS keeps the command line small, which shares the memory of a pod with the server.
 ENV NODE_ENV=production \
-    NODE_OPTIONS="--max-old-space-size-percentage=25 --max-semi-space-size=2 --expose-gc --v8-pool-size=1" \
+    NODE_OPTIONS="--max-old-space-size-percentage=25 --max-semi-space-size=2" \
     LD_PRELOAD=libjemalloc.so.2 \
     MALLOC_CONF=narenas:1,dirty_decay_ms:100,background_thread:true \
     JACKDAW_HOST="*" \
@@ -41,7 +41,8 @@ RUN ln -s /app/jackdaw-cli.js /usr/local/bin/jackdaw
 # Node creates its files for their owner only.
 ENV NODE_COMPILE_CACHE=/app/compile-cache \
     NODE_COMPILE_CACHE_PORTABLE=1
-RUN node --heap-growing-percent=100 --no-parallel-scavenge main.js --version \
+RUN node --max-old-space-size-percentage=25 --max-semi-space-size=2 --expose-gc --v8-pool-size=1 \
+    --heap-growing-percent=100 --no-parallel-scavenge main.js --version \
     && node jackdaw-cli.js --version && chmod -R a+rX compile-cache
 # `docker restart` keeps the entries here, and a volume keeps them longer. Without a writable /data,
 # set JACKDAW_DATA_DIR to nothing.
@@ -51,6 +52,8 @@ USER 65532:65532
 # members, 9090 metrics and health.
 EXPOSE 8080 6379 6380 31337 50051 7946/tcp 7946/udp 7947 9090
 # The server is process 1 and handles SIGTERM and SIGINT itself. The entry point of the base image
-# would start a shell first. NODE_OPTIONS does not allow these flags, and the compile cache above
-# must be filled with the same flags.
-ENTRYPOINT ["node", "--heap-growing-percent=100", "--no-parallel-scavenge", "/app/main.js"]
+# would start a shell first. All flags of the server are here, because tracing agents replace
+# NODE_OPTIONS. src/launcher/node-flags.ts explains them. The heap gets only a quarter of the
+# memory, because entries are stored outside it. The compile cache above needs the same flags.
+ENTRYPOINT ["node", "--max-old-space-size-percentage=25", "--max-semi-space-size=2", "--expose-gc", \
+    "--v8-pool-size=1", "--heap-growing-percent=100", "--no-parallel-scavenge", "/app/main.js"]

@@ -8,15 +8,14 @@ import { MALLOC_VARIABLES, NODE_FLAGS } from '../../src/launcher/node-flags.ts'
 const test = suite('Node.js flags')
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
 
-test('the image uses the flags of node-flags.ts', () => {
-  const options = /NODE_OPTIONS="(.*)"/.exec(read('Dockerfile'))?.[1]?.split(' ') ?? []
-  const argv = JSON.parse(/^ENTRYPOINT (.*)/m.exec(read('Dockerfile'))?.[1] ?? '') as string[]
+test('the entry point of the image has all flags, so that NODE_OPTIONS can be replaced', () => {
+  const dockerfile = read('Dockerfile').replaceAll(/\\\n */g, '')
+  const options = /NODE_OPTIONS="(.*?)"/.exec(dockerfile)?.[1]?.split(' ') ?? []
+  const argv = JSON.parse(/^ENTRYPOINT (.*)/m.exec(dockerfile)?.[1] ?? '') as string[]
   const entryFlags = argv.slice(1, -1)
   const fillsCache = `RUN ${['node', ...entryFlags].join(' ')} main.js --version`
-  assert.ok(read('Dockerfile').includes(fillsCache), 'the compile cache is filled with other flags')
-  for (const flag of NODE_FLAGS) {
-    assert.ok([...options, ...entryFlags].includes(flag), `the image has no ${flag}`)
-  }
+  assert.ok(dockerfile.includes(fillsCache), 'the compile cache is filled with other flags')
+  for (const flag of [...NODE_FLAGS, ...options]) assert.ok(entryFlags.includes(flag), `the entry point has no ${flag}`)
 })
 
 test('V8 accepts the flags, and runs the kind of collection that the server asks for', () => {
