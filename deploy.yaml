@@ -267,12 +267,22 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            # Kustomize changes labels, but not variables. So the pod reads its own labels.
+            - name: POD_LABEL_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['app.kubernetes.io/name']
+            - name: POD_LABEL_INSTANCE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['app.kubernetes.io/instance']
             - name: JACKDAW_CLUSTER_ID
-              value: $(JACKDAW_KUBERNETES_NAMESPACE).jackdaw
+              value: $(JACKDAW_KUBERNETES_NAMESPACE).$(POD_LABEL_INSTANCE)
             - name: JACKDAW_DISCOVERY
               value: kubernetes
             - name: JACKDAW_KUBERNETES_SELECTOR
-              value: app.kubernetes.io/name=jackdaw,app.kubernetes.io/instance=jackdaw
+              value: app.kubernetes.io/name=$(POD_LABEL_NAME),app.kubernetes.io/instance=$(POD_LABEL_INSTANCE)
+            # Only an image of 0.5.0 needs this. Later ones take it from the name of the pod.
             - name: JACKDAW_KUBERNETES_STATEFUL_SET
               value: jackdaw
             - name: JACKDAW_PROFILE

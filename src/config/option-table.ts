@@ -371,7 +371,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: DNS_NAME,
     fallback: null,
     fallbackText: 'none',
-    doc: 'Name of the StatefulSet to which the pods belong.',
+    doc: 'Name of the StatefulSet to which the pods belong. If `name` is that of a pod, such as `jackdaw-0`, the StatefulSet is taken from there instead.',
   },
   kubernetesServiceLabel: {
     type: {
@@ -638,7 +638,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     },
     fallback: '',
     fallbackText: 'none',
-    doc: 'Host names under which browsers are served while no login is required, against DNS rebinding. IP addresses and `localhost` are always allowed.',
+    doc: 'Host names under which browsers are served while no login is required, against DNS rebinding. IP addresses and `localhost` are always allowed. With Kubernetes discovery, so is the Service that has the name of the StatefulSet.',
   },
   logLevel: {
     type: { kind: 'choice', values: ['debug', 'info', 'warn', 'error', 'silent'] },

@@ -45,6 +45,9 @@ const OUTPUT_MARGIN_BYTES = 256 * 1024
  */
 export const URL_OF_SERVICE = /^(?:tcp|udp|sctp):\/\//
 
+/** Matches the name of a pod, which is the name of its StatefulSet and a number. */
+const POD_NAME = /^(.+)-\d+$/
+
 export type Environment = Readonly<Record<string, string | undefined>>
 
 /**
@@ -91,6 +94,9 @@ export function readOptions(argv: readonly string[], env: Environment, machine: 
   // `*` becomes `::` only if the machine has an IPv6 address, because listening on `::` fails where
   // IPv6 is switched off.
   if (filled['host'] === '*') filled['host'] = machine.addresses.some(isIPv6) ? '::' : '0.0.0.0'
+  // The name of the pod wins, because Kustomize renames a StatefulSet without changing variables.
+  if (filled['discovery'] === 'kubernetes')
+    filled['kubernetesStatefulSet'] = POD_NAME.exec(String(filled['name']))?.[1] ?? filled['kubernetesStatefulSet']
   filled['maxClients'] = Math.min(Number(filled['maxClients']), clientsLimit(machine))
   const options = Object.freeze(filled as unknown as Options)
   refuseContradictions(options, machine)

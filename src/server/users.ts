@@ -10,21 +10,24 @@ import type { Logger } from '../lib/logger.ts'
 import { passwordsIn } from '../lib/secret-keys.ts'
 import { COMMANDS, commandPermissions } from '../protocols/resp/index.ts'
 
+type UserOptions = Pick<
+  Options,
+  | 'aclFile'
+  | 'passwordFile'
+  | 'password'
+  | 'protectedMode'
+  | 'allowedHosts'
+  | 'discovery'
+  | 'kubernetesNamespace'
+  | 'kubernetesStatefulSet'
+>
+
 /**
  * Creates the access control from the options. Rejects if the ACL file or the password file cannot
  * be read or has an error.
  */
-export async function openAccess(
-  {
-    aclFile,
-    passwordFile,
-    password,
-    protectedMode,
-    allowedHosts,
-  }: Pick<Options, 'aclFile' | 'passwordFile' | 'password' | 'protectedMode' | 'allowedHosts'>,
-  clock: Clock,
-  logger: Logger,
-): Promise<AccessControl> {
+export async function openAccess(options: UserOptions, clock: Clock, logger: Logger): Promise<AccessControl> {
+  const { aclFile, passwordFile, password, protectedMode, allowedHosts } = options
   const commands = new CommandIndex(commandPermissions(COMMANDS))
   const path = aclFile ?? passwordFile
   const parse = (text: string): readonly User[] => {
@@ -42,7 +45,7 @@ export async function openAccess(
     clock,
     logger,
     protectedMode: protectedMode === 'on',
-    allowedHosts: allowedHosts.split(','),
+    allowedHosts: [...allowedHosts.split(','), ...serviceHosts(options)],
     read,
   } satisfies Required<AccessControlOptions>)
   if (password !== null) access.replace(parse(password.text))
@@ -55,6 +58,16 @@ export async function openAccess(
   }
   access.replace(await watchFiles(file, clock, logger))
   return access
+}
+
+/**
+ * Returns the host names of the Service that has the name of the StatefulSet. `NAME.NAMESPACE` is
+ * left out: with a namespace such as `shop`, it is a name in the public DNS.
+ */
+function serviceHosts({ discovery, kubernetesStatefulSet, kubernetesNamespace }: UserOptions): string[] {
+  if (discovery !== 'kubernetes' || kubernetesStatefulSet === null) return []
+  const service = `${kubernetesStatefulSet}.${kubernetesNamespace}.svc`
+  return [kubernetesStatefulSet, service, `${service}.cluster.local`]
 }
 
 /** Returns an ACL file that gives the default user the passwords in `text`, one on each line. */

@@ -302,6 +302,17 @@ test('an invalid value is rejected with the option, the value and the limit', ()
   assert.match(refusal([], {}, { hostname: 'bad name' }), 'the default of --name is "bad name"')
 })
 
+test('the name of a pod names its StatefulSet, whatever the variable says', () => {
+  const pod = [
+    '--discovery=kubernetes',
+    '--kubernetes-namespace=n',
+    '--kubernetes-selector=a=b',
+    '--name=eu-1-cache-12',
+  ]
+  for (const env of [{}, { JACKDAW_KUBERNETES_STATEFUL_SET: 'jackdaw' }])
+    assert.is(read(pod, env).kubernetesStatefulSet, 'eu-1-cache')
+})
+
 test('contradicting options are rejected', () => {
   const kubernetes = [
     '--discovery',
@@ -316,7 +327,7 @@ test('contradicting options are rejected', () => {
     [['--discovery', 'static'], 'discovery is "static", but seeds is empty'],
     [['--discovery', 'none', '--seeds', 'a=b:1'], 'discovery is "none", but seeds has 1'],
     [['--discovery', 'kubernetes'], 'kubernetesNamespace is not given'],
-    [kubernetes, 'kubernetesStatefulSet is not given'],
+    [[...kubernetes, '--name=cache'], 'kubernetesStatefulSet is not given'],
     [['--kubernetes-service-label=serves'], 'kubernetesServiceLabel is given'],
     [['--moving-address=jackdaw:70000'], 'its port must be from 1 to 65535'],
     [['--kubernetes-primary-label=leads'], 'kubernetesPrimaryLabel is given'],

@@ -28,6 +28,7 @@ import { installedWithFiles, judged } from './scenarios/manifests.ts'
 import { keysRotated } from './scenarios/member-keys.ts'
 import { nodeCut } from './scenarios/node-cut.ts'
 import { drained, nodeCrashed } from './scenarios/nodes.ts'
+import { overlaid } from './scenarios/overlays.ts'
 import { overloaded } from './scenarios/overload.ts'
 import { upgradedFromPrevious } from './scenarios/previous-release.ts'
 import { primaryService } from './scenarios/primary-service.ts'
@@ -55,6 +56,7 @@ const SCENARIOS: readonly Scenario[] = [
   installedWithFiles,
   grpcServed,
   twoReleases,
+  overlaid,
   foundByDns,
   upgradedValues,
   upgradedVersion,

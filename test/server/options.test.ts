@@ -263,6 +263,17 @@ test('without a login, a browser at a public name needs an allowed host and no p
   assert.is(await statusOf('--allowed-hosts=b.example.com'), 403)
 })
 
+test('a pod of a renamed StatefulSet becomes ready, and serves browsers under the new name', async () => {
+  await using servers = new Servers()
+  await servers.kubernetes()
+  const flags = podFlags(0).filter((flag) => !flag.startsWith('--kubernetes-stateful-set'))
+  const { ports } = await servers.ready([...flags, '--kubernetes-stateful-set=old', '--protected-mode=off'])
+  const statuses: number[] = []
+  for (const host of ['jackdaw', 'jackdaw.shop.svc', 'jackdaw.shop.svc.cluster.local', 'jackdaw.shop', 'old'])
+    statuses.push((await call(ports.http, '/get/k', { headers: { host, 'user-agent': 'Mozilla/5.0' } })).status)
+  assert.equal(statuses, [404, 404, 404, 403, 403])
+})
+
 skipIf(missingOpenssl(), test)('each port follows its own option for TLS, and a renewed certificate', async () => {
   await using servers = new Servers()
   servers.clock.advance(Date.now() + 3_600_000 - servers.clock.wallMs())

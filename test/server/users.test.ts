@@ -13,7 +13,16 @@ import { until } from '../support/until.ts'
 
 const test = suite('users')
 
-const NOTHING = { allowedHosts: '', aclFile: null, passwordFile: null, password: null, protectedMode: 'off' } as const
+const NOTHING = {
+  allowedHosts: '',
+  aclFile: null,
+  passwordFile: null,
+  password: null,
+  protectedMode: 'off',
+  discovery: 'none',
+  kubernetesNamespace: null,
+  kubernetesStatefulSet: null,
+} as const
 const SECRET = Buffer.from('secret')
 
 const folder = mkdtempSync(join(tmpdir(), 'jackdaw-'))

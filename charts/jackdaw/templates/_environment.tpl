@@ -16,9 +16,21 @@
   valueFrom:
     fieldRef:
       fieldPath: metadata.namespace
+# Kustomize changes labels, but not variables. So the pod reads its own labels.
+- name: POD_LABEL_NAME
+  valueFrom:
+    fieldRef:
+      fieldPath: metadata.labels['app.kubernetes.io/name']
+- name: POD_LABEL_INSTANCE
+  valueFrom:
+    fieldRef:
+      fieldPath: metadata.labels['app.kubernetes.io/instance']
 - name: JACKDAW_CLUSTER_ID
-  {{- with .Values.clusterId }}
-  value: {{ quote . }}
+  {{- if .Values.clusterId }}
+  value: {{ quote .Values.clusterId }}
+  {{- else if eq (include "jackdaw.fullname" .) .Release.Name }}
+  {{- /* The same ID as below, but two overlays of deploy.yaml in one namespace get different ones. */}}
+  value: $(JACKDAW_KUBERNETES_NAMESPACE).$(POD_LABEL_INSTANCE)
   {{- else }}
   value: $(JACKDAW_KUBERNETES_NAMESPACE).{{ include "jackdaw.fullname" . }}
   {{- end }}
@@ -26,7 +38,8 @@
   value: {{ .Values.discovery }}
 {{- if eq .Values.discovery "kubernetes" }}
 - name: JACKDAW_KUBERNETES_SELECTOR
-  value: app.kubernetes.io/name={{ include "jackdaw.name" . }},app.kubernetes.io/instance={{ .Release.Name }}
+  value: app.kubernetes.io/name=$(POD_LABEL_NAME),app.kubernetes.io/instance=$(POD_LABEL_INSTANCE)
+# Only an image of 0.5.0 needs this. Later ones take it from the name of the pod.
 - name: JACKDAW_KUBERNETES_STATEFUL_SET
   value: {{ include "jackdaw.fullname" . }}
 {{- if or .Values.service.removeDeadPods (include "jackdaw.hasPrimaryService" .) }}

@@ -12,7 +12,10 @@ tests:
       - equal: { path: spec.selector.matchLabels, value: { app.kubernetes.io/name: cache, app.kubernetes.io/instance: shop } }
       - contains:
           path: "spec.template.spec.containers[0].env"
-          content: { name: JACKDAW_KUBERNETES_SELECTOR, value: "app.kubernetes.io/name=cache,app.kubernetes.io/instance=shop" }
+          content: { name: JACKDAW_KUBERNETES_SELECTOR, value: "app.kubernetes.io/name=$(POD_LABEL_NAME),app.kubernetes.io/instance=$(POD_LABEL_INSTANCE)" }
+      - contains:
+          path: "spec.template.spec.containers[0].env"
+          content: { name: POD_LABEL_NAME, valueFrom: { fieldRef: { fieldPath: "metadata.labels['app.kubernetes.io/name']" } } }
   - it: gives commonLabels to objects and pods, but not to the selector
     set:
       commonLabels: { team: a, tier: data }

@@ -27,6 +27,18 @@ tests:
           content:
             name: JACKDAW_CLUSTER_ID
             value: $(JACKDAW_KUBERNETES_NAMESPACE).sessions-jackdaw
+  - it: takes the cluster ID from the instance label, which an overlay may change, if that is the name
+    template: templates/statefulset.yaml
+    release:
+      name: jackdaw
+    asserts:
+      - equal: { path: 'spec.template.metadata.labels["app.kubernetes.io/instance"]', value: jackdaw }
+      - contains:
+          path: spec.template.spec.containers[0].env
+          content: { name: POD_LABEL_INSTANCE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['app.kubernetes.io/instance']" } } }
+      - contains:
+          path: spec.template.spec.containers[0].env
+          content: { name: JACKDAW_CLUSTER_ID, value: $(JACKDAW_KUBERNETES_NAMESPACE).$(POD_LABEL_INSTANCE) }
   - it: takes the cluster ID of restored volumes
     template: templates/statefulset.yaml
     set:
