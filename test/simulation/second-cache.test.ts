@@ -55,6 +55,41 @@ test('a replaced pod that reaches no ready pod stays unready, says why, and join
   run.close()
 })
 
+test('a replaced pod that loses the cache during its copy stays unready, and no key is lost', () => {
+  const run = new Scene({ nodes: 3, seed: 16 })
+  run.setAll(run.instance('jackdaw-0'), KEYS, 'value')
+  run.stopInOrder('jackdaw-2')
+  const pod = run.start('jackdaw-2')
+  run.runUntil(() => pod.node.store.stats().entries > 0, START_MS, 'the first entry', 1)
+  run.cutOff([pod], 120_000)
+  assert.equal(readyPods(run), ['jackdaw-0', 'jackdaw-1'])
+  assert.is(pod.node.stats().replication.primarySlots, 0)
+  run.heal()
+  assert.equal(run.read(pod, KEYS), ['value'])
+  run.close()
+})
+
+test('two pods of a store start from their volumes while the third one is cut off and ready', () => {
+  const run = new Scene({ nodes: 3, seed: 17, replicas: 2, node: { partition: 'refuse' } }, 'with volumes')
+  run.setAll(run.instance('jackdaw-0'), KEYS, 'value')
+  run.clock.advance(START_MS)
+  run.cutOff([run.instance('jackdaw-0')])
+  run.stopInOrder('jackdaw-1', 'jackdaw-2')
+  const pod = startApart(run, 2, startApart(run, 1))
+  run.untilReady(START_WAIT_MS)
+  assert.equal(run.read(pod, KEYS), ['value'])
+  run.close()
+})
+
+test('a majority of new pods with empty volumes starts no second store', () => {
+  const run = new Scene({ nodes: 1, seed: 18, replicas: 2, node: { partition: 'refuse' } }, 'with volumes')
+  run.platform.scale(3)
+  startApart(run, 2, startApart(run, 1))
+  run.clock.advance(700_000)
+  assert.equal(readyPods(run), ['jackdaw-0'])
+  run.close()
+})
+
 test('a majority of new pods waits too, also through a failed probe, until the old pod is deleted', () => {
   const run = new Scene({ nodes: 1, seed: 2 })
   run.platform.scale(3)

@@ -35,6 +35,18 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'second-cache.test.ts',
     test: 'a replaced pod that reaches no ready pod stays unready',
   },
+  'gate-stays-open': {
+    consequence: 'a new pod that is cut off during its copy becomes ready, and the update empties the cache',
+    rewrites: [{ file: 'node/start-gate.ts', find: ' && pods.length < this.#ready.length', replace: '' }],
+    file: 'second-cache.test.ts',
+    test: 'a replaced pod that loses the cache during its copy stays unready',
+  },
+  'gate-stops-a-majority': {
+    consequence: 'two restarted pods of a store stay down for as long as the third one is cut off',
+    rewrites: [{ file: 'node/start-gate.ts', find: 'this.#parts.isStoreWithVolumes()', replace: 'false' }],
+    file: 'second-cache.test.ts',
+    test: 'two pods of a store start from their volumes',
+  },
   'changes-of-a-dead-primary': {
     consequence: 'a client keeps an old value that it has read at the end of a partition',
     rewrites: [
