@@ -24,6 +24,10 @@ export interface Candidate {
   readonly isStopped: boolean
   /** Whether the pod is being deleted, which its `deletionTimestamp` shows. */
   readonly stopping: boolean
+  /** The time from the deletion of the pod until Kubernetes kills it. Set once it is deleted. */
+  readonly graceMs?: number
+  /** The revision of the StatefulSet from which the pod was created. */
+  readonly revision?: string
   /** Set if the pod lacks the label that the client Services select. */
   readonly lacksLabel?: true
   /** Set if the pod lacks the label that the Service of the primary selects. */
@@ -44,6 +48,8 @@ export interface DiscoverySnapshot {
    * the local member and the static seeds, if there are any.
    */
   readonly wanted: readonly string[]
+  /** The revision to which the StatefulSet updates its pods. Not set once it is deleted. */
+  readonly revision?: string
   /**
    * False until the source has responded. `candidates` and `wanted` are empty then and mean
    * nothing.

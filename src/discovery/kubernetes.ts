@@ -108,7 +108,7 @@ export class KubernetesDiscovery implements Discovery {
       },
       events: {
         listed: (items) => this.#statefulSetListed(items, statefulSet),
-        event: (event) => this.#tell(this.#state.statefulSetSeen(event.object)),
+        event: (event) => this.#statefulSetEvent(event),
       },
     })
   }
@@ -136,9 +136,15 @@ export class KubernetesDiscovery implements Discovery {
     this.#tell(event.type === 'DELETED' ? this.#state.podDeleted(event.object) : this.#state.podSeen(event.object))
   }
 
+  #statefulSetEvent({ type, object }: ApiEvent): void {
+    this.#tell(type === 'DELETED' ? this.#state.statefulSetDeleted() : this.#state.statefulSetSeen(object))
+  }
+
   #statefulSetListed(items: readonly unknown[], name: string): void {
-    if (items.length === 0)
+    if (items.length === 0) {
       this.#logger.warn({ statefulSet: name }, 'StatefulSet not found, keeping its last known size')
+      this.#tell(this.#state.statefulSetDeleted())
+    }
     for (const item of items) this.#tell(this.#state.statefulSetSeen(item))
   }
 

@@ -78,6 +78,7 @@ interface PodObject {
     readonly uid?: unknown
     readonly labels?: Readonly<Record<string, unknown>>
     readonly deletionTimestamp?: unknown
+    readonly deletionGracePeriodSeconds?: unknown
     readonly ownerReferences?: readonly { readonly kind?: unknown; readonly name?: unknown }[]
   }
   readonly spec?: { readonly containers?: unknown; readonly nodeName?: unknown }
@@ -96,8 +97,9 @@ interface ContainerStatus {
 }
 
 interface StatefulSetObject {
-  readonly metadata?: { readonly name?: unknown }
+  readonly metadata?: { readonly name?: unknown; readonly deletionTimestamp?: unknown }
   readonly spec?: { readonly replicas?: unknown; readonly ordinals?: { readonly start?: unknown } }
+  readonly status?: { readonly updateRevision?: unknown }
 }
 
 export class StatefulSetPods {
@@ -112,6 +114,7 @@ export class StatefulSetPods {
   #podsListed = false
   /** The names of the pods that the StatefulSet should have. `null` until it was received. */
   #wanted: readonly string[] | null = null
+  #revision: string | null = null
 
   /**
    * Throws a `RangeError` if the UID of this pod is empty, because a list of pods is trusted only
@@ -132,7 +135,8 @@ export class StatefulSetPods {
    */
   snapshot(): DiscoverySnapshot {
     if (!this.#podsListed || this.#wanted === null) return { candidates: [], wanted: [], isLoaded: false }
-    return { candidates: [...this.#pods.values()], wanted: this.#wanted, isLoaded: true }
+    const revision = this.#revision === null ? {} : { revision: this.#revision }
+    return { candidates: [...this.#pods.values()], wanted: this.#wanted, ...revision, isLoaded: true }
   }
 
   /**
@@ -191,22 +195,32 @@ export class StatefulSetPods {
     return { changed, gone: [{ name: pod.name, uid: pod.uid }] }
   }
 
-  /**
-   * Applies an event of the StatefulSet, of any type. If the StatefulSet is deleted, its last
-   * number of replicas stays in effect, because its pods may continue to run.
-   */
+  /** Applies an `ADDED` or `MODIFIED` event of the StatefulSet. */
   statefulSetSeen(object: unknown): StateChange {
-    const { metadata, spec } = (object ?? {}) as StatefulSetObject
+    const { metadata, spec, status } = (object ?? {}) as StatefulSetObject
     if (metadata?.name !== this.#statefulSet) return UNCHANGED
     // The API server fills in the default of `replicas`, so an object without it is invalid.
     const replicas = spec?.replicas
     const first = spec?.ordinals?.start ?? 0
     if (!isCount(replicas) || !isCount(first) || replicas > MAX_REPLICAS) return UNCHANGED
     const wanted = Array.from({ length: replicas }, (_, index) => `${this.#statefulSet}-${first + index}`)
-    if (this.#wanted !== null && this.#wanted.length === wanted.length && this.#wanted[0] === wanted[0])
+    const isDeleted = typeof metadata.deletionTimestamp === 'string'
+    const revision = typeof status?.updateRevision === 'string' && !isDeleted ? status.updateRevision : null
+    if (this.#wanted?.length === wanted.length && this.#wanted[0] === wanted[0] && this.#revision === revision)
       return UNCHANGED
     this.#wanted = wanted
+    this.#revision = revision
     return { changed: true, gone: [] }
+  }
+
+  /**
+   * Records that the StatefulSet no longer exists. Its last number of replicas stays in effect,
+   * because its pods may continue to run.
+   */
+  statefulSetDeleted(): StateChange {
+    const changed = this.#revision !== null
+    this.#revision = null
+    return { changed, gone: [] }
   }
 
   /**
@@ -222,6 +236,8 @@ export class StatefulSetPods {
     const finished = status?.phase === 'Succeeded' || status?.phase === 'Failed'
     const lacks = (label: string | undefined): boolean => label !== undefined && metadata?.labels?.[label] !== 'true'
     const memoryLimitBytes = uid === this.#selfUid ? memoryLimitOf(spec?.containers) : null
+    const graceSeconds = metadata?.deletionGracePeriodSeconds
+    const revision = metadata?.labels?.['controller-revision-hash']
     return {
       name,
       // A finished pod gets no address, because its IP may already belong to another pod.
@@ -229,6 +245,8 @@ export class StatefulSetPods {
       uid,
       isStopped: finished || (status?.phase === 'Pending' && !hasRun(status.containerStatuses)),
       stopping: typeof metadata?.deletionTimestamp === 'string',
+      ...(isCount(graceSeconds) ? { graceMs: 1000 * graceSeconds } : {}),
+      ...(typeof revision === 'string' ? { revision } : {}),
       ...(lacks(this.#serviceLabel) ? { lacksLabel: true } : {}),
       ...(lacks(this.#primaryLabel) ? { lacksPrimaryLabel: true } : {}),
       ...(isReady(status?.conditions) ? { isReady: true } : {}),
@@ -278,6 +296,8 @@ function isSame(a: Candidate, b: Candidate): boolean {
     a.address === b.address &&
     a.isStopped === b.isStopped &&
     a.stopping === b.stopping &&
+    a.graceMs === b.graceMs &&
+    a.revision === b.revision &&
     a.lacksLabel === b.lacksLabel &&
     a.lacksPrimaryLabel === b.lacksPrimaryLabel &&
     a.isReady === b.isReady &&

@@ -520,6 +520,13 @@ watched('the deletion of the StatefulSet leaves its last size', async (world, se
   assert.equal(world.told, ['changed'])
 })
 
+watched('the deletion of the StatefulSet ends its revision', async (world, server) => {
+  server.put('statefulsets', { ...statefulSetObject(3), status: { updateRevision: 'second' } })
+  await world.until('the revision', () => world.snapshots.at(-1)?.revision === 'second')
+  server.remove('statefulsets', 'jackdaw')
+  await world.until('no revision', () => world.snapshots.at(-1)?.revision === undefined)
+})
+
 for (const body of [
   '{"kind":"PodList"}',
   '{"items":[]}',

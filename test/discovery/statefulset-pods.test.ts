@@ -282,4 +282,27 @@ test('a pod has its node once it is scheduled', () => {
   assert.is(pods.snapshot().candidates[0]?.node, 'east')
 })
 
+test('a pod has its revision, and the grace period of its latest deletion', () => {
+  const pods = heardPicture()
+  const labels = { 'controller-revision-hash': 'first' }
+  for (const seconds of [165, 1]) {
+    const metadata = { labels, deletionTimestamp: '2027-01-01T00:00:00Z', deletionGracePeriodSeconds: seconds }
+    pods.podSeen(podObject('jackdaw-0', 'uid-0', { metadata }))
+    const own = pods.snapshot().candidates[0]
+    assert.equal([own?.revision, own?.graceMs], ['first', 1000 * seconds])
+  }
+})
+
+test('the StatefulSet has a revision until it is deleted', () => {
+  const pods = heardPicture()
+  const updated = { ...statefulSetObject(3), status: { updateRevision: 'second' } }
+  const terminating = { ...updated, metadata: { name: 'jackdaw', deletionTimestamp: '2027-01-01T00:00:00Z' } }
+  for (const remove of [() => pods.statefulSetDeleted(), () => pods.statefulSetSeen(terminating)]) {
+    assert.ok(pods.statefulSetSeen(updated).changed)
+    assert.is(pods.snapshot().revision, 'second')
+    assert.ok(remove().changed)
+    assert.equal([pods.snapshot().revision, pods.snapshot().wanted.length], [undefined, 3])
+  }
+})
+
 test.run()
