@@ -224,7 +224,7 @@ spec:
       # Otherwise Kubernetes creates variables such as JACKDAW_PORT for Services, which look like
       # options.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 45
+      terminationGracePeriodSeconds: 165
       securityContext:
         fsGroup: 65532
         runAsGroup: 65532

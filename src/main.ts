@@ -60,12 +60,13 @@ async function run({ options, container, advice, otlpProtocol }: ProcessOptions)
     }
     if (stopping) return
     stopping = true
-    // Unlike the timers of `clock`, this one keeps the process running. Without it, Node.js would
-    // exit with 0 as soon as the ports are closed and a step of the stop waits only for a timer.
-    setTimeout(() => {
+    const timedOut = (): void => {
       logger.error({ stopTimeoutMs: options.stopTimeoutMs }, 'stop timed out: exiting now')
       process.exit(1)
-    }, options.stopTimeoutMs)
+    }
+    // Unlike the timers of `clock`, this one keeps the process running. Without it, Node.js would
+    // exit with 0 as soon as the ports are closed and a step of the stop waits only for a timer.
+    void server.turn().then(() => setTimeout(timedOut, options.stopTimeoutMs))
     server.stop().then(
       () => process.exit(0),
       (error: Error) => {

@@ -216,11 +216,11 @@ stop:
   preStopSeconds: 5
   # -- Milliseconds for which the pod accepts new connections after SIGTERM.
   drainMs: 5000
-  # -- Milliseconds that a stop may take after SIGTERM. Slots can be transferred until 5 s before
-  # the end. At least 6000 above drainMs.
+  # -- Milliseconds that a stop may take after SIGTERM and any wait for absent pods. Slots can be
+  # transferred until 5 s before the end. At least 6000 above drainMs.
   timeoutMs: 35000
-  # -- Seconds until Kubernetes kills the pod. Empty: the shortest time that is enough for the stop.
-  # Less is rejected.
+  # -- Seconds until Kubernetes kills the pod. Empty: the time that the stop needs, and 120 s in
+  # which the pod can wait for absent pods. Less than the stop needs is rejected.
   terminationGracePeriodSeconds: null
 
 # -- Seconds for which a pod must be ready before the next one is replaced. The ingress needs this

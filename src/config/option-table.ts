@@ -601,7 +601,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   stopTimeoutMs: {
     type: { kind: 'integer', unit: 'ms', min: 1, max: 3_600_000 },
     fallback: 35_000,
-    doc: 'Time limit for a stop after SIGTERM. Must be at least `drainMs` + 6000 and below the grace period of the pod.',
+    doc: 'Time limit for a stop after SIGTERM and any wait for absent pods. Must be at least `drainMs` + 6000 and below the grace period of the pod.',
     higher: 'large caches have time to transfer their slots',
     lower: 'a blocked stop ends earlier; entries that were not transferred by then can be lost',
   },

@@ -15,6 +15,19 @@ export const TOMBSTONE_MS = 10_000
 export const GIVE_UP_MS = 5_000
 /** Period in which a stopping member checks whether all its slots are transferred. */
 export const TRANSFER_CHECK_MS = 20
+/**
+ * A deleted pod stops waiting for its turn when its grace period has `stopTimeoutMs` and this time
+ * left. It covers the delay with which the member has learned of the deletion.
+ */
+export const KILL_MARGIN_MS = 5_000
+/** Period in which a deleted pod checks whether its turn has come. */
+export const TURN_CHECK_MS = 100
+/**
+ * If another pod is deleted too, a deleted pod keeps its slots for at least this time, in which it
+ * hears whether the other one has begun to leave. Lower: both may leave together. Higher than the
+ * chart's pause before SIGTERM: such a stop takes longer.
+ */
+export const TURN_NOTICE_MS = 2_000
 
 // Other members
 

@@ -77,11 +77,11 @@ test('the manifest has no pod of helm test', () => {
   assert.not.match(manifest, 'helm.sh/hook')
 })
 
-test('the grace period is the sum of preStop, the stop timeout and five seconds', () => {
+test('the grace period is the sum of preStop, the stop timeout, five seconds and the wait for other pods', () => {
   const number = (pattern: RegExp) => Number(pattern.exec(manifest)?.[1])
   const pause = number(/sleep:\n +seconds: (\d+)/)
   const stop = number(/JACKDAW_STOP_TIMEOUT_MS\n +value: "(\d+)"/) / 1000
-  assert.is(number(/terminationGracePeriodSeconds: (\d+)/), pause + stop + 5)
+  assert.is(number(/terminationGracePeriodSeconds: (\d+)/), pause + stop + 5 + 120)
 })
 
 test.run()

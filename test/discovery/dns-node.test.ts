@@ -49,6 +49,7 @@ class Scene {
         maxMemoryBytes: 2 ** 26,
         evictionPolicy: 'allkeys-lru',
         limits: { maxKeyBytes: 1024, maxValueBytes: 2 ** 20 },
+        stopTimeoutMs: 35_000,
         forwardTimeoutMs: 5000,
         advertiseDomain: null,
         unshardedDatabases: 0,

@@ -51,6 +51,7 @@ const PEER_PORT = 7947
  */
 const DRAIN_MS = 3000
 const LAST_REQUESTS_MS = 500
+export const STOP_TIMEOUT_MS = 35_000
 const PROBE_MS = 2000
 /** Kubernetes takes this long to mark the pods of a lost node as not ready. */
 export const NODE_GRACE_MS = 50_000
@@ -67,6 +68,8 @@ export interface StartOptions {
   readonly wallOffsetMs?: number
   /** Restarts a container in its pod: address and UID stay the same. */
   readonly inPlaceOf?: Instance
+  /** The UID of the pod, if it was pending before. */
+  readonly uid?: string
   /** The host that the member gives as its own. Discovery still has the right one. */
   readonly advertised?: string
 }
@@ -141,12 +144,13 @@ export class Cluster {
       maxMemoryBytes,
       replicas,
       inPlaceOf,
+      uid: pendingUid,
       advertised,
     }: StartOptions = {},
   ): Instance {
     const number = ++this.#hosts
     const host = inPlaceOf?.host ?? `10.0.${number >> 8}.${number & 255}`
-    const uid = inPlaceOf?.uid ?? `uid-${number}`
+    const uid = inPlaceOf?.uid ?? pendingUid ?? `uid-${number}`
     const code = this.#options.codeOf?.(name) ?? { Node, Swim }
     const clock = new HostClock(this.clock, number * 100_037)
     // Before the node is created, because it reads the clock.
@@ -169,6 +173,7 @@ export class Cluster {
         evictionPolicy: 'allkeys-lhd',
         limits: { maxKeyBytes: 1024, maxValueBytes: 1024 * 1024 },
         forwardTimeoutMs: 5000,
+        stopTimeoutMs: STOP_TIMEOUT_MS,
         advertiseDomain: null,
         unshardedDatabases: 0,
         maxStaleMs: 0,
@@ -254,14 +259,20 @@ export class Cluster {
   }
 
   /**
-   * Deletes a pod: the member is informed, transfers its slots and ends. Calls `done` when
-   * Kubernetes has removed the pod.
+   * Deletes a pod and sends SIGTERM: the member transfers its slots and ends. Calls `done` when
+   * Kubernetes has removed the pod. The member waits for its turn only if it has heard of the
+   * deletion before, from `platform.stopping`.
    */
-  stop(name: string, done: () => void, graceMs: number = 30_000): void {
+  stop(name: string, done: () => void, timeoutMs: number = 30_000): void {
     const instance = this.instance(name)
     this.#stops.set(instance, done)
     this.platform.stopping(name)
-    instance.node.transfer(graceMs, () => {
+    instance.node.awaitTurn(() => this.#end(instance, timeoutMs))
+  }
+
+  #end(instance: Instance, timeoutMs: number): void {
+    const { name } = instance
+    instance.node.transfer(timeoutMs, () => {
       // The listeners stay open until the endpoints are updated.
       instance.clock.after(DRAIN_MS, () => {
         instance.accepting = false

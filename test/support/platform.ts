@@ -5,11 +5,19 @@
 import type { Discovery, DiscoveryEvents, DiscoverySnapshot, PodLabels } from '../../src/discovery/index.ts'
 import type { HostClock } from './fake-clock.ts'
 
+/**
+ * The grace period of a deletion that names none. It is shorter than the chart's, so that a script
+ * that deletes several pods and replaces none sees them end within a minute.
+ */
+export const GRACE_MS = 70_000
+
 interface Pod {
   readonly name: string
   readonly uid: string
-  readonly address: string
+  readonly address: string | null
+  readonly revision?: string
   stopping: boolean
+  graceMs?: number
   isStopped: boolean
   lacksLabel: boolean
   lacksPrimaryLabel: boolean
@@ -29,6 +37,7 @@ export class Platform {
   patchMs = 40
   /** Called when the process with the clock `by` asks for the removal. */
   onLabelRemoved: ((pod: string, by: HostClock) => void) | null = null
+  #revision: string | undefined
   #away = false
   #lags = false
   readonly #pods = new Map<string, Pod>()
@@ -47,6 +56,13 @@ export class Platform {
     return Number(name.slice(name.lastIndexOf('-') + 1))
   }
 
+  /** Creates a pod that does not run yet. */
+  pending(name: string, uid: string, revision: string): void {
+    const flags = { stopping: false, isStopped: true, lacksLabel: false, lacksPrimaryLabel: false, isReady: false }
+    this.#pods.set(name, { name, uid, address: null, revision, ...flags })
+    this.#tell()
+  }
+
   create(name: string, uid: string, address: string): void {
     const known = this.#pods.get(name)
     const lacksLabel = known?.uid === uid && known.lacksLabel
@@ -61,13 +77,18 @@ export class Platform {
       lacksLabel,
       lacksPrimaryLabel,
       isReady,
+      ...(known?.uid === uid && known.revision !== undefined ? { revision: known.revision } : {}),
     })
     this.#tell()
   }
 
-  stopping(name: string): void {
+  /** Deletes a pod. As in Kubernetes, a second deletion can only shorten the grace period. */
+  stopping(name: string, graceMs: number = GRACE_MS): void {
     const pod = this.#pods.get(name)
-    if (pod !== undefined) pod.stopping = true
+    if (pod !== undefined) {
+      pod.stopping = true
+      pod.graceMs = Math.min(pod.graceMs ?? graceMs, graceMs)
+    }
     this.#tell()
   }
 
@@ -95,6 +116,20 @@ export class Platform {
 
   scale(replicas: number): void {
     this.replicas = replicas
+    this.#tell()
+  }
+
+  isReady(name: string): boolean {
+    return this.#pods.get(name)?.isReady === true
+  }
+
+  /** The revision in the status of the StatefulSet. `undefined`: the StatefulSet is deleted. */
+  get revision(): string | undefined {
+    return this.#revision
+  }
+
+  set revision(revision: string | undefined) {
+    this.#revision = revision
     this.#tell()
   }
 
@@ -175,6 +210,7 @@ export class Platform {
   #snapshot(): DiscoverySnapshot {
     return {
       isLoaded: true,
+      ...(this.#revision === undefined ? {} : { revision: this.#revision }),
       wanted: Array.from({ length: this.replicas }, (_, ordinal) => this.nameOf(ordinal)),
       candidates: [...this.#pods.values()].map(({ name, uid, address, stopping, isStopped, ...pod }) => ({
         name,
@@ -182,6 +218,8 @@ export class Platform {
         address: this.#lags ? null : address,
         stopping,
         isStopped: isStopped || this.#lags,
+        ...(pod.graceMs === undefined ? {} : { graceMs: pod.graceMs }),
+        ...(pod.revision === undefined ? {} : { revision: pod.revision }),
         ...(pod.lacksLabel ? { lacksLabel: true } : {}),
         ...(pod.lacksPrimaryLabel ? { lacksPrimaryLabel: true } : {}),
         ...((this.#fixedReadiness.get(name) ?? pod.isReady) ? { isReady: true } : {}),

@@ -163,9 +163,13 @@ imagePullSecrets:
 {{- end -}}
 
 {{/* The sum of preStopSeconds, the stop timeout and 5 s. preStopSeconds counts on every version of Kubernetes, so that the result is the same. */}}
+{{- define "jackdaw.stopSeconds" -}}
+{{- add (int .Values.stop.preStopSeconds) (ceil (divf .Values.stop.timeoutMs 1000)) 5 -}}
+{{- end -}}
+
+{{/* A deleted pod may wait for other pods during the part of its grace period that the stop does not need. */}}
 {{- define "jackdaw.gracePeriodSeconds" -}}
-{{- $stop := .Values.stop -}}
-{{- max (add (int $stop.preStopSeconds) (ceil (divf $stop.timeoutMs 1000)) 5) (int $stop.terminationGracePeriodSeconds) -}}
+{{- int .Values.stop.terminationGracePeriodSeconds | default (add (include "jackdaw.stopSeconds" .) 120) -}}
 {{- end -}}
 
 {{/*

@@ -9,7 +9,7 @@ tests:
     asserts:
       - equal:
           path: spec.template.spec.terminationGracePeriodSeconds
-          value: 45
+          value: 165
   - it: computes the grace period from the parts of a stop
     set:
       stop.preStopSeconds: 10
@@ -17,8 +17,8 @@ tests:
     asserts:
       - equal:
           path: spec.template.spec.terminationGracePeriodSeconds
-          value: 76
-  - it: accepts a longer grace period
+          value: 196
+  - it: accepts any grace period that is enough for the stop
     set:
       stop.terminationGracePeriodSeconds: 120
     asserts:

@@ -11,11 +11,18 @@ import { type Level, type ShownMember, type Verdict, WARNING_SHARE } from './ove
 
 export type Concern = Pick<Verdict, 'level' | 'title' | 'text'>
 
+/** A deleted pod that keeps serving until the pods in `waitsFor` are back. */
+export interface StopWait {
+  readonly name: string
+  readonly waitsFor: readonly string[]
+}
+
 export interface ConcernInput {
   readonly members: readonly ShownMember[]
   /** Why members have lately refused writes. */
   readonly refusedWrites: readonly string[]
   readonly nodeRisks: readonly NodeRisk[]
+  readonly waitingPods: readonly StopWait[]
 }
 
 /** Memory counts as full a little below its limit, because the next value does not fit. */
@@ -35,7 +42,7 @@ const REFUSALS: Readonly<Record<WriteRefusalCause, readonly [reason: string, tex
 }
 
 /** Returns the most urgent concern first. */
-export function concernsOf({ members, refusedWrites, nodeRisks }: ConcernInput): Concern[] {
+export function concernsOf({ members, refusedWrites, nodeRisks, waitingPods }: ConcernInput): Concern[] {
   const concerns: Concern[] = []
   const add = (level: Level, title: string, text: string): number => concerns.push({ level, title, text })
   for (const [cause, [reason, text]] of Object.entries(REFUSALS))
@@ -59,6 +66,10 @@ export function concernsOf({ members, refusedWrites, nodeRisks }: ConcernInput):
   if (volume !== undefined) {
     const text = 'Expand the volume. It needs space for the log and the next snapshot.'
     add('warn', `The volume of ${volume.names} is ${percent(volume.share)} full.`, text)
+  }
+  for (const { name, waitsFor } of waitingPods) {
+    const text = 'It keeps serving until the cluster can spare it, or until its grace period runs out.'
+    add('warn', `${name} is deleted, and waits for ${listOf(waitsFor)}.`, text)
   }
   return [...concerns, ...nodeRisks.slice(0, 1).map(nodeConcern)]
 }

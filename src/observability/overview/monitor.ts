@@ -20,6 +20,7 @@ import type { MissProjection } from '../../model/miss-projection.ts'
 import type { ResizeCommand } from '../memory-advice.ts'
 import { MONITOR_RESPONSE } from '../messages.ts'
 import type { RefusalLog } from '../refusal-log.ts'
+import type { StopWait } from './concerns.ts'
 import { CopyProgress } from './copy-progress.ts'
 import { EventLog, NOTICE_MS } from './events.ts'
 import { type Counters, History, KEPT_SAMPLES, STEP_MS } from './history.ts'
@@ -79,6 +80,7 @@ export interface MonitorParts {
    */
   readonly stalled: () => readonly string[]
   readonly awaited: () => readonly string[]
+  readonly waitingPods: () => readonly StopWait[]
   readonly needsTakeover: () => boolean
   readonly refusals: Pick<RefusalLog, 'unexpected' | 'recentCauses'>
   readonly protectedShare: () => number
@@ -157,6 +159,7 @@ export class Monitor {
             primaryService: this.#parts.primaryService,
             needsVolume: this.#parts.layout().needsMajority,
             nodeRisks: this.nodeRisks(),
+            waitingPods: this.#parts.waitingPods(),
           }),
         )
       }),

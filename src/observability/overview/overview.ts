@@ -2,8 +2,10 @@
  * Overview: computes the data that the first page of the console shows. The health verdict
  * (`verdict.ts`) is derived from the same figures, so it always agrees with the rest of the page.
  */
+
 import type { ClusterReport, MemberReport, SlotRange } from '../../cache/index.ts'
 import { memoryAdviceOf, type ResizeCommand } from '../memory-advice.ts'
+import type { StopWait } from './concerns.ts'
 import { describeEvents, type EventRecord } from './events.ts'
 import { forwardingOf } from './forwarding.ts'
 import { FIGURES, STEP_MS } from './history.ts'
@@ -34,6 +36,7 @@ export interface OverviewInput {
   /** Whether a primary refuses writes while its volume is failing. */
   readonly needsVolume: boolean
   readonly nodeRisks: readonly NodeRisk[]
+  readonly waitingPods: readonly StopWait[]
 }
 
 const SHOWN_RANGES = 200
@@ -81,6 +84,7 @@ export function overviewOf(input: OverviewInput): Overview {
         ...(input.needsVolume && members.some(isFailingPrimary) ? ['volume'] : []),
       ],
       nodeRisks: input.nodeRisks,
+      waitingPods: input.waitingPods,
     }),
     members,
     slots,

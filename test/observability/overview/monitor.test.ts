@@ -42,6 +42,7 @@ function monitorOf(members: Cluster, name: string, parts: Partial<MonitorParts> 
     resizeCommand: () => '',
     stalled: () => node.stalledMembers,
     awaited: () => node.awaitedMembers,
+    waitingPods: () => [],
     needsTakeover: () => node.needsTakeover,
     counters: () => countersOf(node),
     slots: () => {

@@ -28,6 +28,7 @@ function summary(input: Partial<VerdictInput>): readonly unknown[] {
     awaited: [],
     refusedWrites: [],
     nodeRisks: [],
+    waitingPods: [],
     ...input,
   })
   return [level, title, update.mayStart, update.title]
@@ -89,6 +90,7 @@ test('the number of keys at risk is that of the member with the most keys withou
     awaited: [],
     refusedWrites: [],
     nodeRisks: [],
+    waitingPods: [],
   })
   assert.match(text, 'up to 500 keys are lost')
 })
@@ -104,6 +106,7 @@ test('a member that is silent or stopping is not described as one that starts', 
     awaited: [],
     refusedWrites: [],
     nodeRisks: [],
+    waitingPods: [],
   })
   assert.equal([silent.title, silent.update.title], ['b does not respond.', 'Do not start'])
   assert.not.match(silent.text, 'Every key is served')
@@ -122,6 +125,7 @@ test('with replicas=0, no verdict claims a replica', () => {
       awaited: [],
       refusedWrites: [],
       nodeRisks: [],
+      waitingPods: [],
     })
     assert.not.match(title + text, 'has a replica', state)
   }

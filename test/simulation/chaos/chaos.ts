@@ -14,6 +14,7 @@ import { Faults } from './faults.ts'
 import { History } from './history/history.ts'
 import { watchLabels } from './label-watch.ts'
 import { loseAnyMember } from './lost-member.ts'
+import { overlaps } from './overlaps.ts'
 import { OwnershipWatch } from './ownership-watch.ts'
 import { describePlan, planOf } from './plan.ts'
 import { restarts } from './restarts.ts'
@@ -44,6 +45,9 @@ export interface RunOptions {
 
 /** One of 23 seeds runs `restarts.ts` instead of its plan. */
 const [RESTART_SEED, RESTART_SEEDS] = [13, 23]
+/** One of 61 seeds runs `overlaps.ts`, and so does every seed from `ALL_OVERLAPS_FROM`. */
+const [OVERLAP_SEED, OVERLAP_SEEDS] = [39, 61]
+export const ALL_OVERLAPS_FROM = 100_000_000
 const QUIET_MS = 1500
 const FILL_MS = 60_000
 const AFTER_HEAL_MS = 2000
@@ -61,6 +65,7 @@ const RELEASE_MS = 15_000
 /** Runs one seed. Violations and failed assertions are part of the outcome and are not thrown. */
 export function chaos(seed: number, options: RunOptions = {}): Outcome {
   try {
+    if (seed >= ALL_OVERLAPS_FROM || seed % OVERLAP_SEEDS === OVERLAP_SEED) return overlaps(seed, options.print)
     return seed % RESTART_SEEDS === RESTART_SEED ? restarts(seed, options.print) : runSeed(seed, options)
   } catch (error) {
     if (!(error instanceof AssertionError)) throw error

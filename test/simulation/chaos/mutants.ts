@@ -47,6 +47,17 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'second-cache.test.ts',
     test: 'two pods of a store start from their volumes',
   },
+  'stop-without-turn': {
+    consequence: 'a second update stops two pods together, and the third one evicts keys',
+    rewrites: [{ file: 'node/stop-turn.ts', find: 'leftMs > 0 &&', replace: 'false &&' }],
+    seed: 100_000_005,
+  },
+  'turn-without-notice': {
+    consequence: 'two pods that are deleted a moment apart leave together',
+    rewrites: [{ file: 'node/stop-turn.ts', find: 'waitedMs < TURN_NOTICE_MS', replace: 'false' }],
+    file: 'stop-turn.test.ts',
+    test: 'a pod waits for a higher one that was deleted a moment earlier',
+  },
   'changes-of-a-dead-primary': {
     consequence: 'a client keeps an old value that it has read at the end of a partition',
     rewrites: [

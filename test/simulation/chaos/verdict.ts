@@ -38,6 +38,9 @@ export const INVARIANTS = {
   'planned changes keep replicas': 'during planned changes, replicas acknowledge every write that asks for it',
   'planned changes lose nothing':
     'during planned changes, no request fails, no read is stale and no write is lost unless its primary evicts it',
+  'overlaps lose nothing':
+    'if updates, drains and deletions overlap, no key is lost, and with three pods or more no request fails',
+  'stops end in time': 'no deleted pod is still running at the end of its grace period',
   'no phantom writes':
     'every value was written by a client, a refused write has no effect, and no write is executed twice',
   'transactions are atomic': 'no request sees a part of a transaction over several slots, and no update is lost',
