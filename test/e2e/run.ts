@@ -28,6 +28,7 @@ import { installedWithFiles, judged } from './scenarios/manifests.ts'
 import { keysRotated } from './scenarios/member-keys.ts'
 import { nodeCut } from './scenarios/node-cut.ts'
 import { drained, nodeCrashed } from './scenarios/nodes.ts'
+import { updatesOverlap } from './scenarios/overlapping-updates.ts'
 import { overlaid } from './scenarios/overlays.ts'
 import { overloaded } from './scenarios/overload.ts'
 import { upgradedFromPrevious } from './scenarios/previous-release.ts'
@@ -66,6 +67,7 @@ const SCENARIOS: readonly Scenario[] = [
   secured,
   memoryFilled,
   rolledWhenFull,
+  updatesOverlap,
   overloaded,
   resized,
   rolledWithReplicaReads,
