@@ -124,6 +124,14 @@
     summary: More than 1 % of the requests of one protocol fail.
     runbook_url: requests.md#jackdawerrorratehigh
     description: "{{ $value | humanizePercentage }} of the requests of one protocol fail through a fault of the server."
+- alert: JackdawOverloaded
+  expr: max by (pod) (avg_over_time(jackdaw_overloaded{<selector>}[5m])) > 0.5
+  for: 5m
+  labels: { severity: warning }
+  annotations:
+    summary: A member gets more work than it can do.
+    runbook_url: requests.md#jackdawoverloaded
+    description: "{{ $labels.pod }} delays or refuses requests with many keys or commands {{ $value | humanizePercentage }} of the time."
 - alert: JackdawCommandsRefused
   expr: >-
     sum(rate(jackdaw_errors_total{fault="client",protocol="resp",<selector>}[5m]))

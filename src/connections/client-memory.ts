@@ -18,6 +18,8 @@
  * quarter of the budget, reading is paused on each connection whose input grows. The connection
  * that has the turn is read until its request is done, so half-read requests cannot deadlock. A
  * client that stalls loses its turn. Small requests never wait.
+ *
+ * A complete request with many keys then waits for `requests/work-limit.ts`.
  */
 
 import assert from 'node:assert/strict'
@@ -150,7 +152,7 @@ export class ClientMemory {
     this.rooms = new RoomQueue(this, clock, sendQueues)
     this.gate = new ConnectionGate(limits.socketBytes ?? Number.POSITIVE_INFINITY, clock, logger)
     const { totalBytes, executionBytes = totalBytes } = limits
-    this.work = new WorkLimit({ executionBytes, waitingBytes: totalBytes * WAITING_SHARE }, clock)
+    this.work = new WorkLimit({ executionBytes, waitingBytes: totalBytes * WAITING_SHARE }, clock, logger)
     this.#checkLater = coalesced(clock, TURN.checkMs, () => this.#checkTurn())
   }
 

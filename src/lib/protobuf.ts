@@ -57,6 +57,18 @@ export function encode<T>(type: MessageType<T>, message: NoInfer<T>): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
+/** Counts the items of a message whose first field is a list, without decoding them. */
+export function itemsIn(message: Buffer): number {
+  const reader = new BinaryReader(message)
+  let items = 0
+  while (reader.pos < reader.len) {
+    const [field, type] = reader.tag()
+    reader.skip(type, field)
+    if (field === 1) items++
+  }
+  return items
+}
+
 /** The tag of field 15 with the type `bytes`. */
 const BULK_TAG = (15 << 3) | 2
 const LENGTH_BYTES = 5

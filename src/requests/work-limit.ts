@@ -17,6 +17,7 @@
  */
 import { isAbandoned } from '../cache/response-room.ts'
 import { type Clock, coalesced } from '../lib/clock.ts'
+import type { Logger } from '../lib/logger.ts'
 import { CacheError } from '../model/errors.ts'
 
 /** The memory of the objects for one key or command in progress. */
@@ -46,6 +47,8 @@ const STALL = { ms: 100, msPerKey: 0.1 } as const
  * requests ahead of it are usually as large. `ms` is below the usual timeouts of clients.
  */
 const PATIENCE = { ms: 2000, msPerUnit: 1 } as const
+/** A member is overloaded for `holdMs` after a refusal, or after a wait of `waitMs`. */
+const OVERLOAD = { waitMs: 1000, holdMs: 5000 } as const
 const CHECK_MS = 50
 
 /** One error object for all refusals, because creating a stack trace is expensive. */
@@ -86,7 +89,7 @@ export class WorkLimit {
   readonly clock: Clock
   /** The memory of the waiting requests that can be refused. */
   waitingBytes = 0
-  refusedTotal = 0
+  readonly #logger: Logger
   readonly #maxHeldKeys: number
   #heldKeys = 0
   #activeKeys = 0
@@ -96,11 +99,13 @@ export class WorkLimit {
   /** The tickets that have been active since the last check. */
   readonly #watched = new Set<WorkTicket>()
   #isScheduled = false
+  #overloadedMs = Number.NEGATIVE_INFINITY
   readonly #checkLater: () => void
 
-  constructor(limits: WorkLimits, clock: Clock) {
+  constructor(limits: WorkLimits, clock: Clock, logger: Logger) {
     this.limits = limits
     this.clock = clock
+    this.#logger = logger
     this.#maxHeldKeys = limits.executionBytes / KEY_BYTES
     this.#checkLater = coalesced(clock, CHECK_MS, () => this.#check())
   }
@@ -110,13 +115,11 @@ export class WorkLimit {
     return this.#waiting.size
   }
 
-  /** How long the first request in the queue has waited. 0 if none is waiting. */
-  get waitMs(): number {
-    const [first] = this.#waiting.values()
-    return first === undefined ? 0 : this.clock.now() - first.sinceMs
+  get isOverloaded(): boolean {
+    return this.clock.now() - this.#overloadedMs < OVERLOAD.holdMs
   }
 
-  /** Returns the ticket of a connection or call. Without `client`, its requests are never refused. */
+  /** Returns the ticket of a connection or call. Without `client`, nothing is ever refused. */
   newTicket(client: RefusableClient | null = null): WorkTicket {
     return new WorkTicket(this, client)
   }
@@ -175,9 +178,15 @@ export class WorkLimit {
   /** Refuses the waiting request of a ticket. Returns false if it has none that can be refused. */
   refuse(ticket: WorkTicket): boolean {
     if (this.#waiting.get(ticket)?.requester == null) return false
-    this.refusedTotal++
+    this.#noteOverload()
     this.remove(ticket)?.turn(OVERLOADED)
     return true
+  }
+
+  #noteOverload(): void {
+    if (!this.isOverloaded)
+      this.#logger.warn({ waiting: this.length }, 'overloaded: requests with many keys or commands are delayed')
+    this.#overloadedMs = this.clock.now()
   }
 
   #schedule(): void {
@@ -202,6 +211,8 @@ export class WorkLimit {
   #check(): void {
     for (const ticket of this.#watched) if (!ticket.staysActive()) this.#watched.delete(ticket)
     const nowMs = this.clock.now()
+    const [first] = this.#waiting.values()
+    if (first !== undefined && nowMs - first.sinceMs >= OVERLOAD.waitMs) this.#noteOverload()
     for (const [ticket, waiter] of this.#waiting)
       if (nowMs >= waiter.untilMs || isAbandoned(waiter, nowMs - waiter.sinceMs)) this.refuse(ticket)
     if (this.#watched.size > 0 || this.#waiting.size > 0) this.#checkLater()

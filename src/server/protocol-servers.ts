@@ -65,7 +65,7 @@ const HTTP_IDLE_MS = 620_000
 const MAX_CLIENT_ID_BASE = 2 ** 46
 
 /**
- * Connections and running transactions consist of many small objects, and V8 ends the process if
+ * Connections and requests in progress consist of many small objects, and V8 ends the process if
  * its heap is full. So their limits are shares of the heap that the member does not need itself.
  * The shares exceed 1 together, because about half of a connection's memory is outside the heap.
  */
@@ -215,9 +215,10 @@ export class ProtocolServers {
   }
 
   stats(): ProtocolStats {
-    const { inputBytes, evictedTotal, rooms } = this.clientMemory
+    const { inputBytes, evictedTotal, rooms, work } = this.clientMemory
     return {
       clients: { inputBytes, waiting: rooms.length, evictedTotal },
+      work,
       http: this.#http.stats(),
       resp: this.#resp.stats(),
       text: this.#text.stats(),

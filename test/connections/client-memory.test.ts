@@ -274,7 +274,7 @@ for (const command of ['SUBSCRIBE', 'PSUBSCRIBE', 'WATCH']) {
 }
 
 test('RESP: a WATCH counts while it waits for other members, and ends with its connection', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT }, withTimersOf(stepped))
+  const memory = clientMemory({ totalBytes: LIMIT, executionBytes: 64 * MIB }, withTimersOf(stepped))
   const { cache } = localCache()
   const waiting: (() => void)[] = []
   const execute = cache.execute.bind(cache)
@@ -286,7 +286,10 @@ test('RESP: a WATCH counts while it waits for other members, and ends with its c
   const clients = Array.from({ length: 3 }, () => new Client(port))
   const names = Array.from({ length: 8000 }, (_, i) => `n${i}`)
   for (const { socket } of clients) socket.write(`WATCH ${names.join(' ')}\r\n`)
-  await until(() => clients.some(({ closed }) => closed), 'one connection to be closed')
+  await until(() => {
+    stepped.advance(100)
+    return clients.some(({ closed }) => closed)
+  }, 'one connection to be closed')
   let reads = 0
   for (; waiting.length > 0; reads++) waiting.shift()?.()
   assert.is(Math.floor(reads / names.length), 2)

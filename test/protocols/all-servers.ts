@@ -2,6 +2,7 @@
 import { request } from 'node:http'
 import type { AccessControl } from '../../src/access/index.ts'
 import type { Cache } from '../../src/cache/cache.ts'
+import type { ClientMemory } from '../../src/connections/client-memory.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { type Logger, SILENT } from '../../src/lib/logger.ts'
 import { RequestLog } from '../../src/observability/request-log.ts'
@@ -35,14 +36,23 @@ export async function startAllServers(
   cache: Cache,
   access: AccessControl,
   logger: Logger = SILENT,
+  memory: ClientMemory = clientMemory(),
 ): Promise<AllServers> {
   const clock = new SystemClock()
   const requests = new RequestLog(clock)
   const shared = { cache, access, logger, clock, requests, observe: () => {}, maxClients: 100, idleTimeoutMs: 0 }
-  const resp = await startServer(shared)
-  const http = httpServer({ cache, access, logger, requests, commands: resp.resp.commands })
-  const text = new TextServer({ ...shared, clientMemory: clientMemory() })
-  const grpc = new GrpcServer({ ...shared, clientMemory: clientMemory(), ready: () => true })
+  const resp = await startServer({ ...shared, clientMemory: memory })
+  const http = httpServer({
+    cache,
+    access,
+    logger,
+    requests,
+    clientMemory: memory,
+    maxBodyBytes: 2 ** 20,
+    commands: resp.resp.commands,
+  })
+  const text = new TextServer({ ...shared, clientMemory: memory })
+  const grpc = new GrpcServer({ ...shared, clientMemory: memory, ready: () => true })
   const ports = {
     resp: resp.port,
     http: await http.listen('127.0.0.1', 0),

@@ -172,8 +172,8 @@ export class Pipeline implements RequestOwner {
   }
 
   /**
-   * Begins a command for `keys`, which must have its turn. The pipeline must be idle, or open if the
-   * command `overlaps`. The caller then writes the reply to `writerOf`, or calls `execute` or
+   * Begins a command for `keys`, which must have its turn. The pipeline must be idle, or open if
+   * the command `overlaps`. The caller then writes the reply to `writerOf`, or calls `execute` or
    * `defer`. Finally it calls `settle`.
    */
   open(overlaps: boolean, silent: boolean, keys: number): InFlightRequest {

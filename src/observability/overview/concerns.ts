@@ -1,7 +1,7 @@
 /**
  * Concerns: what can be wrong although every key is served. Writes are refused, memory or a volume
- * runs out, or too much depends on one node. Each concern names its cure. The alerts of the chart
- * have the same thresholds.
+ * runs out, a member is overloaded, or too much depends on one node. Each concern names its cure.
+ * The alerts of the chart have the same thresholds.
  */
 import { percent } from '../../lib/format.ts'
 import { listOf } from '../../lib/words.ts'
@@ -21,6 +21,8 @@ export interface ConcernInput {
   readonly members: readonly ShownMember[]
   /** Why members have lately refused writes. */
   readonly refusedWrites: readonly string[]
+  /** The names of the overloaded members. */
+  readonly overloaded: readonly string[]
   readonly nodeRisks: readonly NodeRisk[]
   readonly waitingPods: readonly StopWait[]
 }
@@ -42,7 +44,7 @@ const REFUSALS: Readonly<Record<WriteRefusalCause, readonly [reason: string, tex
 }
 
 /** Returns the most urgent concern first. */
-export function concernsOf({ members, refusedWrites, nodeRisks, waitingPods }: ConcernInput): Concern[] {
+export function concernsOf({ members, refusedWrites, overloaded, nodeRisks, waitingPods }: ConcernInput): Concern[] {
   const concerns: Concern[] = []
   const add = (level: Level, title: string, text: string): number => concerns.push({ level, title, text })
   for (const [cause, [reason, text]] of Object.entries(REFUSALS))
@@ -56,6 +58,12 @@ export function concernsOf({ members, refusedWrites, nodeRisks, waitingPods }: C
       `The usable memory of ${memory.names} is ${percent(memory.share)} full.`,
       text,
     )
+  }
+  if (overloaded.length > 0) {
+    const text =
+      'Requests with many keys or commands wait, or are refused. Top shows who sends them. ' +
+      'Send fewer at a time, or add CPU or pods.'
+    add('warn', `${listOf(overloaded)} ${overloaded.length === 1 ? 'is' : 'are'} overloaded.`, text)
   }
   const failing = members.filter(({ volume }) => volume?.isFailing).map(({ name }) => name)
   if (failing.length > 0) {

@@ -82,6 +82,7 @@ export interface MonitorParts {
   readonly awaited: () => readonly string[]
   readonly waitingPods: () => readonly StopWait[]
   readonly needsTakeover: () => boolean
+  readonly isOverloaded: () => boolean
   readonly refusals: Pick<RefusalLog, 'unexpected' | 'recentCauses'>
   readonly protectedShare: () => number
   readonly layout: () => NodeLayout
@@ -214,6 +215,7 @@ export class Monitor {
       needsTakeover: this.#parts.needsTakeover(),
       protectedShare: this.#parts.protectedShare(),
       refusedWrites: this.#parts.refusals.recentCauses,
+      isOverloaded: this.#parts.isOverloaded(),
     }
   }
 

@@ -40,6 +40,7 @@ export interface MemberFigures {
   readonly protectedShare: number
   /** Why the member has lately refused writes. See `WriteRefusalCause`. */
   readonly refusedWrites: readonly string[]
+  readonly isOverloaded: boolean
 }
 
 /** The state of a member in the console. `unknown`: it did not respond within a second. */

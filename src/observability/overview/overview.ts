@@ -83,6 +83,7 @@ export function overviewOf(input: OverviewInput): Overview {
         ...named('refusedWrites'),
         ...(input.needsVolume && members.some(isFailingPrimary) ? ['volume'] : []),
       ],
+      overloaded: responding.map(({ name }) => name).filter((name) => figures.get(name)?.isOverloaded),
       nodeRisks: input.nodeRisks,
       waitingPods: input.waitingPods,
     }),

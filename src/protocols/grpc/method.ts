@@ -2,7 +2,6 @@
  * Methods: defines each method of a gRPC service as a handler with the permission that it needs,
  * and adapts the handlers to grpc-js.
  */
-import { BinaryReader } from '@bufbuild/protobuf/wire'
 import type {
   Metadata,
   ServerUnaryCall,
@@ -139,7 +138,7 @@ export function serviceOf(
         else callback(statusOf(error))
       }
       const begin = (): void => {
-        if (keysIn !== undefined) call.request = decodeList(decode, call.request) as never
+        if (keysIn !== undefined) call.request = readRequest(decode, call.request) as never
         const running = run(call, cache, callback)
         if (running instanceof Promise) running.catch(fail)
       }
@@ -161,30 +160,11 @@ export function serviceOf(
   return [served, handlers]
 }
 
-function decodeList(decode: (message: Buffer) => unknown, message: Buffer): unknown {
+/** Calls `read` on an encoded request, and reports a failure as the client's error. */
+export function readRequest<T>(read: (message: Buffer) => T, message: Buffer): T {
   try {
-    return decode(message)
+    return read(message)
   } catch {
-    throw malformed()
+    throw new CacheError('BODY_INVALID', 'the request is not a valid Protobuf message')
   }
-}
-
-/** Counts the items of a message whose first field is a list, without decoding them. */
-export function itemsIn(message: Buffer): number {
-  const reader = new BinaryReader(message)
-  let items = 0
-  try {
-    while (reader.pos < reader.len) {
-      const [field, type] = reader.tag()
-      reader.skip(type, field)
-      if (field === 1) items++
-    }
-  } catch {
-    throw malformed()
-  }
-  return items
-}
-
-function malformed(): CacheError {
-  return new CacheError('BODY_INVALID', 'the request is not a valid Protobuf message')
 }

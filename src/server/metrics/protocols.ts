@@ -12,6 +12,7 @@ import type { TlsStats } from '../protocol-tls.ts'
 
 export interface ProtocolStats {
   readonly clients: { readonly inputBytes: number; readonly waiting: number; readonly evictedTotal: number }
+  readonly work: { readonly length: number; readonly isOverloaded: boolean }
   readonly http: HttpStats
   readonly resp: RespStats
   readonly text: TextStats
@@ -162,6 +163,16 @@ export function registerProtocolMetrics(
     'jackdaw_requests_waiting_for_room',
     'Requests that wait until there is memory for their large response.',
     () => read().clients.waiting,
+  )
+  metrics.gauge(
+    'jackdaw_requests_waiting_for_turn',
+    'Requests with many keys or commands that wait for the work limit.',
+    () => read().work.length,
+  )
+  metrics.gauge(
+    'jackdaw_overloaded',
+    '1 if the work limit has refused a request in the last 5 s, or has delayed one for a second.',
+    () => Number(read().work.isOverloaded),
   )
   counter(
     'clients_evicted_total',

@@ -44,6 +44,7 @@ function monitorOf(members: Cluster, name: string, parts: Partial<MonitorParts> 
     awaited: () => node.awaitedMembers,
     waitingPods: () => [],
     needsTakeover: () => node.needsTakeover,
+    isOverloaded: () => false,
     counters: () => countersOf(node),
     slots: () => {
       const { failedOverTotal, movedTotal, slotsLostTotal } = node.stats().replication

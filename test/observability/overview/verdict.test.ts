@@ -27,6 +27,7 @@ function summary(input: Partial<VerdictInput>): readonly unknown[] {
     stalled: [],
     awaited: [],
     refusedWrites: [],
+    overloaded: [],
     nodeRisks: [],
     waitingPods: [],
     ...input,
@@ -89,6 +90,7 @@ test('the number of keys at risk is that of the member with the most keys withou
     stalled: [],
     awaited: [],
     refusedWrites: [],
+    overloaded: [],
     nodeRisks: [],
     waitingPods: [],
   })
@@ -105,6 +107,7 @@ test('a member that is silent or stopping is not described as one that starts', 
     stalled: [],
     awaited: [],
     refusedWrites: [],
+    overloaded: [],
     nodeRisks: [],
     waitingPods: [],
   })
@@ -124,6 +127,7 @@ test('with replicas=0, no verdict claims a replica', () => {
       stalled: [],
       awaited: [],
       refusedWrites: [],
+      overloaded: [],
       nodeRisks: [],
       waitingPods: [],
     })
@@ -208,6 +212,10 @@ test('refused writes are the headline, unless all keys wait for an absent member
     headline({ ...store({ role: 'none' }), awaited: ['a'], refusedWrites: ['members'] }),
     'bad: All keys wait for a.',
   )
+})
+
+test('overloaded members are named', () => {
+  assert.is(headline({ overloaded: ['a', 'b'] }), 'warn: a and b are overloaded.')
 })
 
 test('a wait that only an operator can end has its own headline', () => {

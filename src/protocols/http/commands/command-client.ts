@@ -206,8 +206,8 @@ export class CommandClient implements Output {
   #execute(): void {
     while (this.#hasCommand() && !this.#yielded && !this.#response.isFull) {
       if (!this.#step()) {
-        // If the command waits neither for earlier ones nor for its turn, a server-wide pause such as
-        // CLIENT PAUSE is the reason, so register to be resumed when it ends.
+        // If the command waits neither for earlier ones nor for its turn, a server-wide pause such
+        // as CLIENT PAUSE is the reason, so register to be resumed when it ends.
         if (this.#dispatcher.idle && this.#isServing && !this.ticket.isWaiting) this.#context.paused.add(this)
         return
       }

@@ -217,7 +217,7 @@ function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   else exchange.cache.inTurn(reader.maxPairs, () => readAndSet(exchange, reader, tags))
 }
 
-/** Parses the body a part at a time, each as a step of the request queue, and then sets the pairs. */
+/** Parses the body in parts, each as a step of the request queue, and then sets the pairs. */
 function readAndSet(exchange: Exchange, reader: PairReader, tags: Buffer | null): void {
   const { boundary, connection, context } = exchange
   if (reader.read()) setPairs(exchange, reader.requests, tags)

@@ -1,0 +1,144 @@
+/** The work limit in all protocols, while other requests take up all of it. */
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { KEY_BYTES } from '../../src/requests/work-limit.ts'
+import { accessWith } from '../support/access.ts'
+import { clientMemory, withTimersOf } from '../support/client-memory.ts'
+import { FakeClock } from '../support/fake-clock.ts'
+import { localCache } from '../support/local-cache.ts'
+import { until } from '../support/until.ts'
+import { type Request, startAllServers } from './all-servers.ts'
+
+const test = suite('overload')
+
+async function saturated() {
+  const stepped = new FakeClock()
+  const memory = clientMemory({ executionBytes: 20_000 * KEY_BYTES }, withTimersOf(stepped))
+  const { cache, stats } = localCache()
+  const access = accessWith('user default on nopass ~* +@all\nuser app on >pw ~* &* +@all')
+  const servers = await startAllServers(cache, access, undefined, memory)
+  const others = [memory.work.newTicket(), memory.work.newTicket()]
+  for (const ticket of others) ticket.begin(10_000)
+  return {
+    stepped,
+    servers,
+    ask: (request: Request) => servers.ask(request, 'app'),
+    waiting: (count: number) => until(() => memory.work.length === count, `${count} waiting requests`),
+    executed: () => stats().getsTotal + stats().setsTotal + stats().deletesTotal,
+    release: () => others.map((ticket) => ticket.finish()),
+  }
+}
+
+/** Every kind of request whose work grows with its input. */
+function requestsFor(count: number): Request[] {
+  const names = Array.from({ length: count }, (_, i) => `k${i}`)
+  const keys = names.map((name) => Buffer.from(name))
+  const words = names.join(' ')
+  const sets = names.map((name) => `SET ${name} v`).join('\n')
+  const commands = JSON.stringify(names.map((name) => ['SET', name, 'v']))
+  return [
+    ['http', 'POST /set', JSON.stringify(Object.fromEntries(names.map((name) => [name, 1])))],
+    ['http', 'POST /get', JSON.stringify(names)],
+    ['http', 'POST /delete', JSON.stringify(names)],
+    ['http', 'POST /pipeline', commands],
+    ['http', 'POST /multi-exec', commands],
+    ['http', 'POST /', JSON.stringify(['MGET', ...names])],
+    ['grpc', 'GetMany', { keys }],
+    ['grpc', 'SetMany', { pairs: keys.map((key) => ({ key, value: key })) }],
+    ['grpc', 'DeleteMany', { keys }],
+    ['resp', `MGET ${words}`],
+    ['resp', `MSET ${words}`],
+    ['resp', `DEL ${words}`],
+    ['resp', `EVAL "return redis.call('GET', KEYS[1])" ${count} ${words}`],
+    ['resp', `MULTI\n${sets}\nEXEC`],
+    ['resp', sets],
+    ['text', sets],
+  ]
+}
+
+const FAN_OUTS: readonly Request[] = [
+  ['http', 'GET /search?prefix=k'],
+  ['http', 'GET /'],
+  ['http', 'POST /invalidate?prefix=k'],
+  ['http', 'POST /flush'],
+  ['grpc', 'Search', {}],
+  ['grpc', 'Invalidate', { prefix: Buffer.from('k') }],
+  ['resp', 'KEYS *'],
+  ['resp', 'INVALIDATE PREFIX k'],
+]
+
+const FAILED = /^[45]\d\d |^-|^ERR|"error"|"code"|closed/m
+
+for (const count of [10, 100, 500, 5000])
+  test(`no request for ${count} keys begins before its turn`, async () => {
+    const { servers, ask, waiting, executed, release } = await saturated()
+    try {
+      const requests = [...requestsFor(count), ...FAN_OUTS]
+      const responses = requests.map(ask)
+      await waiting(requests.length)
+      assert.is(executed(), 0)
+      release()
+      for (const response of await Promise.all(responses)) assert.not.match(response, FAILED)
+    } finally {
+      await servers.close()
+    }
+  })
+
+test('HTTP and gRPC refuse what has waited too long, and execute none of it', async () => {
+  const { stepped, servers, ask, waiting, executed, release } = await saturated()
+  try {
+    const requests = [...requestsFor(10), ...FAN_OUTS].filter(([protocol]) => ['http', 'grpc'].includes(protocol))
+    const responses = requests.map(ask)
+    const withHeaders = fetch(`http://127.0.0.1:${servers.ports.http}/set`, { method: 'POST', body: '{"a":1,"b":2}' })
+    await waiting(requests.length + 1)
+    stepped.advance(3000)
+    release()
+    for (const response of await Promise.all(responses)) assert.match(response, /overloaded/)
+    const { status, headers } = await withHeaders
+    assert.equal([status, headers.get('retry-after'), executed()], [503, '1', 0])
+  } finally {
+    await servers.close()
+  }
+})
+
+test('a request for one key does not wait', async () => {
+  const { servers, ask } = await saturated()
+  try {
+    assert.is(await ask(['http', 'POST /set', '{"k":[1,2,3]}']), '200 {"set":1}')
+    assert.is(await ask(['http', 'GET /get/k']), '200 [1,2,3]')
+    assert.match(await ask(['http', 'POST /', '["GET","k"]']), '[1,2,3]')
+    assert.match(await ask(['grpc', 'Get', { key: Buffer.from('k') }]), '[1,2,3]')
+    for (const port of [servers.ports.resp, servers.ports.text]) {
+      const socket = connect(port, '127.0.0.1')
+      for (let i = 0; i < 3; i++) {
+        socket.write('GET k\r\n')
+        assert.match(String(await once(socket, 'data')), '[1,2,3]')
+      }
+      socket.destroy()
+    }
+  } finally {
+    await servers.close()
+  }
+})
+
+test('a waiting request is dropped when its connection is reset', async () => {
+  const { servers, ask, waiting, executed, release } = await saturated()
+  try {
+    const http = connect(servers.ports.http, '127.0.0.1')
+    const resp = connect(servers.ports.resp, '127.0.0.1')
+    http.write('POST /set HTTP/1.1\r\nHost: localhost\r\nContent-Length: 13\r\n\r\n{"a":1,"b":2}')
+    resp.write('MSET a 1 b 2\r\n')
+    await waiting(2)
+    for (const socket of [http, resp]) socket.resetAndDestroy()
+    await waiting(0)
+    release()
+    assert.is(await ask(['http', 'POST /get', '["a","b"]']), '200 {}')
+    assert.is(executed(), 2)
+  } finally {
+    await servers.close()
+  }
+})
+
+test.run()
