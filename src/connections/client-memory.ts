@@ -17,7 +17,7 @@
  * If many large requests arrive at once, they take turns. While the buffered input exceeds a
  * quarter of the budget, reading is paused on each connection whose input grows. The connection
  * that has the turn is read until its request is done, so half-read requests cannot deadlock. A
- * client that stalls loses its turn. Small requests never wait.
+ * client that stalls loses its turn. Small requests with few keys never wait.
  *
  * A complete request with many keys then waits for `requests/work-limit.ts`.
  */
@@ -30,6 +30,7 @@ import { WorkLimit } from '../requests/work-limit.ts'
 import { ConnectionGate } from './connection-gate.ts'
 import { Room, RoomQueue } from './room-queue.ts'
 import { type Ports, SendQueues } from './send-queues.ts'
+import { READ_BYTES } from './shared-read-buffer.ts'
 
 /** The interface through which `ClientMemory` measures and closes a connection. */
 export interface MemoryClient {
@@ -61,6 +62,8 @@ export interface InputFlow {
   readonly socket: Ports & { readonly bytesRead: number }
   /** Whether the client is waiting for this member to execute a request. */
   readonly isExecuting: boolean
+  /** Whether the input is known to be a pipeline, or a request with many keys. */
+  readonly hasManyKeys?: boolean
   /** Pauses or resumes reading from the connection. */
   holdInput(isHeld: boolean): void
 }
@@ -96,7 +99,9 @@ export interface ClientMemoryLimits {
 const PAUSE_SHARE = 1 / 4
 /** The fraction of the budget for the requests that wait in the work limit and can be refused. */
 const WAITING_SHARE = 1 / 2
-/** A connection whose input is at most this fraction of the budget is never paused. */
+/** The fraction of the budget for one read from each connection. */
+const READ_SHARE = 1 / 8
+/** A connection whose input is at most this fraction of the budget, in few keys, is never paused. */
 const SMALL_INPUT_SHARE = 1 / 2048
 /**
  * A connection loses its turn if it sends less than `progressBytes` within `stalledChecks` checks,
@@ -165,6 +170,16 @@ export class ClientMemory {
     return this.inputBytes + this.outputBytes + this.#stateBytes
   }
 
+  /**
+   * The size of a connection's next read. All connections may become readable at once, and a read
+   * cannot be taken back, so each gets its share. A read that `continues` another one in the same
+   * turn of the event loop can use what is free now.
+   */
+  readBytes(continues: boolean): number {
+    if (continues && this.#freeInputBytes >= 0) return READ_BYTES
+    return (this.limits.totalBytes * READ_SHARE) / this.#open.size
+  }
+
   /** Returns the connections that have unread output. O(connections). */
   withOutput(): ClientAccount[] {
     return [...this.#holding].filter(({ outputBytes }) => outputBytes > 0)
@@ -219,7 +234,7 @@ export class ClientMemory {
       this.evict(account, `this connection uses more than ${connectionBytes} bytes`)
     while (this.usedBytes - this.#grantedBytes > totalBytes)
       this.evict(this.#largest(), `all clients use more than ${totalBytes} bytes, and this connection uses most`)
-    if (inputDelta > 0 && this.#isCrowded) this.#pause(account)
+    if (inputDelta > 0 && this.#freeInputBytes < 0) this.#pause(account)
   }
 
   /**
@@ -236,17 +251,17 @@ export class ClientMemory {
   }
 
   /**
-   * Whether the connections that do not have the turn hold too much input. The requests that the
+   * How much more input the connections that do not have the turn may hold. The requests that the
    * work limit can refuse have a share of their own, so they do not slow down other uploads.
    */
-  get #isCrowded(): boolean {
+  get #freeInputBytes(): number {
     const { waitingBytes } = this.work
     const inputBytes = this.inputBytes - waitingBytes - (this.#turn?.account.inputBytes ?? 0)
-    return inputBytes > (this.limits.totalBytes - waitingBytes - this.#stateBytes) * PAUSE_SHARE
+    return (this.limits.totalBytes - waitingBytes - this.#stateBytes) * PAUSE_SHARE - inputBytes
   }
 
-  #hasSmallInput({ inputBytes }: ClientAccount): boolean {
-    return inputBytes <= this.limits.totalBytes * SMALL_INPUT_SHARE
+  #hasSmallInput({ inputBytes, flow }: ClientAccount): boolean {
+    return inputBytes <= (flow.hasManyKeys ? 0 : this.limits.totalBytes * SMALL_INPUT_SHARE)
   }
 
   #pause(account: ClientAccount): void {
@@ -263,7 +278,12 @@ export class ClientMemory {
   #inputReleased(account: ClientAccount, turn: Turn): void {
     if (this.#hasSmallInput(account)) this.#resume(account)
     if (account === turn.account && this.#isServed(turn)) this.#passTurn()
-    if (!this.#isCrowded) for (const paused of this.#paused) this.#resume(paused)
+    let freeBytes = this.#freeInputBytes
+    for (const paused of this.#paused) {
+      if (freeBytes < 0) break
+      this.#resume(paused)
+      freeBytes -= READ_BYTES
+    }
   }
 
   /**

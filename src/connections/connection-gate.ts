@@ -14,9 +14,10 @@ import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 
 const KIB = 1024
-/** The memory of an idle connection, and what TLS adds to it. */
+/** The memory of an idle connection. */
 const IDLE_BYTES = { resp: 7 * KIB, http: 12 * KIB, text: 7 * KIB, grpc: 22 * KIB } as const
-const TLS_BYTES = 52 * KIB
+/** What TLS adds. More than half is a read buffer, which a connection keeps once it has used it. */
+const TLS_BYTES = 128 * KIB
 /**
  * A burst ends after this many turns. Higher: a flood of connections delays requests for longer.
  * Lower: a busy member takes longer to accept the clients of a member that has stopped.

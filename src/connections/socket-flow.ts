@@ -12,10 +12,10 @@ import type { Clock } from '../lib/clock.ts'
 import { TimeSlice } from '../lib/time-slice.ts'
 import type { RefusableClient, WorkTicket } from '../requests/work-limit.ts'
 import type { ClientAccount, ClientMemory, InputFlow, MemoryClient } from './client-memory.ts'
-import { type SocketReader, sentBytes } from './shared-read-buffer.ts'
+import { READ_BYTES, type SocketReader, sentBytes } from './shared-read-buffer.ts'
 import { WaitingInput } from './waiting-input.ts'
 
-export interface FlowConnection extends MemoryClient, Pick<InputFlow, 'isExecuting'> {
+export interface FlowConnection extends MemoryClient, Pick<InputFlow, 'isExecuting' | 'hasManyKeys'> {
   /** Whether enough input waits for the member, and not for the client to read its responses. */
   readonly isBehind: boolean
   /** Whether the connection discards its input. It is then always read, to notice its close. */
@@ -49,6 +49,7 @@ export class SocketFlow implements InputFlow {
   /** True if the last read filled the buffer, so that another may follow in the same turn. */
   isLastReadFull = false
   #isHeld = false
+  #isPaused = false
   #releasedMs = Number.NEGATIVE_INFINITY
   #sentBytes = 0
 
@@ -57,7 +58,12 @@ export class SocketFlow implements InputFlow {
     this.#connection = connection
     this.#context = context
     this.slice = new TimeSlice(context.clock)
-    this.socket = context.reader.adopt(accepted, (shared, length, isFull) => this.#onRead(shared, length, isFull))
+    this.socket = context.reader.adopt(
+      accepted,
+      (shared, length, isFull) => this.#onRead(shared, length, isFull),
+      // A request that is refused frees its input. Other requests keep it while they wait.
+      () => (refusable ? READ_BYTES : context.clientMemory.readBytes(this.isLastReadFull && !this.#isPaused)),
+    )
     this.account = context.clientMemory.open(connection, this)
     this.ticket = context.clientMemory.work.newTicket(refusable)
     this.socket.on('error', ignore)
@@ -65,6 +71,10 @@ export class SocketFlow implements InputFlow {
 
   get isExecuting(): boolean {
     return this.yielded || this.#connection.isExecuting
+  }
+
+  get hasManyKeys(): boolean {
+    return this.ticket.isCounted || this.#connection.hasManyKeys === true
   }
 
   holdInput(isHeld: boolean): void {
@@ -76,8 +86,9 @@ export class SocketFlow implements InputFlow {
   /** Pauses or resumes reading. Must be called when `isBehind` or `ended` may have changed. */
   updateReading(): void {
     const connection = this.#connection
-    if ((this.#isHeld || connection.isBehind) && !connection.ended) this.socket.pause()
-    else if (this.socket.isPaused()) this.socket.resume()
+    const isPaused = (this.#isHeld || connection.isBehind) && !connection.ended
+    if (isPaused || this.#isPaused) this.#context.reader.setPaused(this.socket, isPaused)
+    this.#isPaused = isPaused
   }
 
   /** Resumes the connection in the request queue. Call this when its time slice is over. */

@@ -250,6 +250,11 @@ export class WorkTicket {
     this.#client = client
   }
 
+  /** Whether the client has work that counts, in progress or waiting. */
+  get isCounted(): boolean {
+    return this.isWaiting || this.#heldKeys > 0
+  }
+
   /** Whether work on `keys` may begin now. */
   admits(keys: number): boolean {
     if (this.isWaiting) return false

@@ -33,6 +33,7 @@ class FakeClient implements MemoryClient {
   readonly account: ClientAccount
   readonly socket = { bytesRead: 0, remotePort: 0 }
   isExecuting = false
+  hasManyKeys = false
   held = false
   readonly #log: string[]
 
@@ -135,6 +136,19 @@ test('above a quarter of the budget, large requests take turns, and small ones d
   assert.is(clock.pending, 0)
 })
 
+test('a request with many keys takes turns, however small it is', () => {
+  const { e, held } = crowd()
+  e.hasManyKeys = true
+  e.send(1000)
+  assert.is(held(), 'cde')
+})
+
+test('only as many connections are read again as there is memory for', () => {
+  const { a, held } = crowd()
+  a.account.update(8 * MIB - 1000, 0)
+  assert.is(held(), 'd')
+})
+
 test('a slow upload keeps its turn for at most ten seconds', () => {
   const { b, held } = crowd()
   for (let i = 0; i < 34; i++) {
@@ -217,13 +231,32 @@ async function flood(
   await until(() => memory.inputBytes === 0, 'all is given back')
 }
 
-test('RESP: clients with half a value receive an error and are closed', async () => {
-  const memory = clientMemory({ totalBytes: LIMIT }, withTimersOf(stepped))
+/** These two start a server, and return its port. */
+function respServer(memory: ClientMemory): Promise<number> {
   const server = respClient({ cache: localCache().cache, clientMemory: memory })
   open.push(server)
-  const port = await server.listen('127.0.0.1', 0)
+  return server.listen('127.0.0.1', 0)
+}
+
+function textServer(memory: ClientMemory): Promise<number> {
+  const server = new TextServer({
+    access: accessWith(),
+    clock: new SystemClock(),
+    logger: SILENT,
+    observe: () => {},
+    maxClients: 100,
+    cache: localCache().cache,
+    idleTimeoutMs: 0,
+    clientMemory: memory,
+  })
+  open.push(server)
+  return server.listen('127.0.0.1', 0)
+}
+
+test('RESP: clients with half a value receive an error and are closed', async () => {
+  const memory = clientMemory({ totalBytes: LIMIT }, withTimersOf(stepped))
   await flood(
-    port,
+    await respServer(memory),
     memory,
     ['*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1048576\r\n', HALF],
     ({ received, closed }) => closed && /^-ERR all clients use more than 8388608 bytes/.test(received),
@@ -347,18 +380,8 @@ test('HTTP: a client that received this error may reuse the connection after its
 
 test('text: clients with incomplete lines receive an error and are closed', async () => {
   const memory = clientMemory({ totalBytes: LIMIT }, withTimersOf(stepped))
-  const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 100 }
-  const server = new TextServer({
-    access: accessWith(),
-    ...options,
-    cache: localCache().cache,
-    idleTimeoutMs: 0,
-    clientMemory: memory,
-  })
-  open.push(server)
-  const port = await server.listen('127.0.0.1', 0)
   await flood(
-    port,
+    await textServer(memory),
     memory,
     ['SET k ', HALF],
     ({ received }) => /^ERROR: All clients use more than/.test(received),
@@ -366,6 +389,34 @@ test('text: clients with incomplete lines receive an error and are closed', asyn
     /^OK\n$/,
   )
 })
+
+const KEYS = Array.from({ length: 300 }, (_, i) => `${i}`.padEnd(100, 'k'))
+const BULKS = KEYS.map((key) => `$100\r\n${key}\r\n`).join('')
+const SETS = KEYS.map((key) => `SET ${key} v\r\n`).join('')
+
+for (const [name, start, request] of [
+  ['RESP: lists', respServer, `*301\r\n$4\r\nMSET\r\n${BULKS}`],
+  ['RESP: pipelines', respServer, SETS],
+  ['RESP: transactions', respServer, `MULTI\r\n${SETS}EXEC\r\n`],
+  ['text: pipelines', textServer, SETS],
+] as const)
+  test(`${name} that exceed the budget together only wait`, async () => {
+    const memory = clientMemory({ totalBytes: MIB, executionBytes: 8 * MIB })
+    const port = await start(memory)
+    const clients = Array.from({ length: 64 }, () => new Client(port))
+    try {
+      // The size of a read is chosen at the one before it, when all must be connected.
+      for (const pongs of [1, 2]) {
+        for (const { socket } of clients) socket.write('PING\r\n')
+        await until(() => clients.every(({ received }) => received.split('PONG').length > pongs), 'the connections')
+      }
+      for (const { socket } of clients) socket.end(`${request}PING\r\n`)
+      await until(() => clients.every(({ closed }) => closed), 'the responses')
+      assert.is(clients.filter(({ received }) => /OK\s+\+?PONG\s+$/.test(received)).length, clients.length)
+    } finally {
+      for (const { socket } of clients) socket.destroy()
+    }
+  })
 
 test('gRPC: connections with incomplete messages are closed', async () => {
   const memory = clientMemory({ totalBytes: LIMIT }, withTimersOf(stepped))

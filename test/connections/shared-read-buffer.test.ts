@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { promisify } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SharedReadBuffer, sentBytes } from '../../src/connections/shared-read-buffer.ts'
+import { EVENT_READER, SharedReadBuffer, sentBytes } from '../../src/connections/shared-read-buffer.ts'
 import { until } from '../support/until.ts'
 
 const test = suite('shared read buffer')
@@ -15,18 +15,21 @@ interface Pair {
   readonly reads: { readonly shared: Buffer; readonly text: string }[]
 }
 
-async function withServer(body: (open: () => Promise<Pair>, server: Server) => Promise<void>): Promise<void> {
+type Open = (...readSizes: number[]) => Promise<Pair>
+
+async function withServer(body: (open: Open, server: Server) => Promise<void>): Promise<void> {
   const reader = new SharedReadBuffer()
   const server = createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1')
   await once(server, 'listening')
   const sockets: Socket[] = []
-  const open = async (): Promise<Pair> => {
+  const open: Open = async (...readSizes) => {
     const client = connect((server.address() as AddressInfo).port, '127.0.0.1')
     const [accepted] = await once(server, 'connection')
     const reads: Pair['reads'] = []
-    const adopted = reader.adopt(accepted, (shared, length) => {
+    const received = (shared: Buffer, length: number): void => {
       reads.push({ shared, text: shared.toString('latin1', 0, length) })
-    })
+    }
+    const adopted = reader.adopt(accepted, received, () => readSizes.shift() ?? Number.POSITIVE_INFINITY)
     for (const socket of [client, adopted]) sockets.push(socket.on('error', () => {}))
     return { client, adopted, reads }
   }
@@ -48,6 +51,40 @@ test('two connections read into the same buffer, and can respond after the end o
     assert.is(first.reads[0]?.shared, second.reads[0]?.shared)
     first.adopted.write('response')
     assert.is(String((await once(first.client, 'data'))[0]), 'response')
+  }))
+
+test('a read has at most the size that was asked for, as a power of two of at least 1 KiB', () =>
+  withServer(async (open) => {
+    const { client, adopted, reads } = await open(0.5, 4096, 4095)
+    client.end(Buffer.alloc(10_000))
+    await until(() => adopted.readableEnded, 'the input')
+    assert.equal(
+      reads.map(({ text }) => text.length),
+      [1024, 4096, 2048, 2832],
+    )
+  }))
+
+test('a paused socket with `data` events leaves its input in the kernel', () =>
+  withServer(async (open, server) => {
+    const client = connect((server.address() as AddressInfo).port, '127.0.0.1')
+    const [accepted]: Socket[] = await once(server, 'connection')
+    assert.ok(accepted)
+    let bytes = 0
+    const received = (_: Buffer, length: number): void => {
+      EVENT_READER.setPaused(accepted, bytes === 0)
+      bytes += length
+    }
+    EVENT_READER.adopt(accepted, received, () => 0).resume()
+    client.write('a')
+    await until(() => bytes === 1, 'the first read')
+    await once(client.end('b'), 'finish')
+    const other = await open()
+    other.client.write('later')
+    await until(() => other.reads.length > 0, 'later input of another client')
+    assert.is(accepted.bytesRead, 1)
+    EVENT_READER.setPaused(accepted, false)
+    await once(client, 'close')
+    assert.is(bytes, 2)
   }))
 
 test('the server counts a connection until the adopted socket closes', () =>

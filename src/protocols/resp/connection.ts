@@ -86,6 +86,8 @@ const MAX_WAITING_INPUT_BYTES = 64 * 1024
  */
 const MAX_HELD_MESSAGE_BYTES = 1024 * 1024
 const MESSAGE_OVERHEAD_BYTES = 200
+/** With more arguments or queued commands, a request may have to wait for its turn to be read. */
+const FEW_KEYS = 16
 /** Minimum interval between two log messages about clients that send HTTP. */
 const CROSS_PROTOCOL_LOG_MS = 60_000
 
@@ -739,6 +741,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   get isExecuting(): boolean {
     return (this.#commandWaiting || !this.#dispatcher.idle) && !this.blocked && !this.#throttled
+  }
+
+  get hasManyKeys(): boolean {
+    return this.source.missingArguments > FEW_KEYS || this.#dispatcher.queued > FEW_KEYS
   }
 
   #schedule(): void {

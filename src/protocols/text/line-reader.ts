@@ -68,13 +68,14 @@ export class LineReader {
     return this.#at < this.#chunk.length
   }
 
-  /** Size of the buffer that holds the incomplete line, in bytes. */
+  /** The memory of the incomplete line and of the chunk that is being read, in bytes. */
   get heldBytes(): number {
-    return this.#heldLength === 0 ? 0 : this.#held.length
+    return this.#held.length + (this.hasInput ? this.#chunk.length : 0)
   }
 
-  /** Drops the incomplete line, including the part that has not arrived yet. */
+  /** Drops the unread input, and the part of an incomplete line that has not arrived yet. */
   drop(): void {
+    this.push(NO_BYTES)
     if (this.#heldLength > 0) this.#dropping = true
     this.#forget()
   }

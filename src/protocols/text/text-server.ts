@@ -18,7 +18,7 @@ import type { Cache } from '../../cache/cache.ts'
 import type { ClientMemory } from '../../connections/client-memory.ts'
 import { type ClientTls, protectedBy } from '../../connections/client-tls.ts'
 import { RefusedConnections } from '../../connections/refused-connections.ts'
-import { EVENT_READER } from '../../connections/shared-read-buffer.ts'
+import { EVENT_READER, SharedReadBuffer } from '../../connections/shared-read-buffer.ts'
 import { stopListening } from '../../connections/stop-listening.ts'
 import { type Clock, type Timer, untilNext } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
@@ -75,7 +75,7 @@ export class TextServer {
   #draining = false
 
   constructor(options: TextServerOptions) {
-    const { access, cache, clock, logger, clientMemory, requests = new RequestLog(clock) } = options
+    const { access, cache, clock, logger, clientMemory, tls, requests = new RequestLog(clock) } = options
     const { maxKeyBytes, maxValueBytes } = cache.limits
     this.#options = options
     this.#refused = new RefusedConnections(clock, TOO_MANY_CLIENTS)
@@ -90,12 +90,12 @@ export class TextServer {
       counters: this.#counters,
       maxLineBytes,
       clientMemory,
-      reader: EVENT_READER,
+      reader: tls === undefined ? new SharedReadBuffer() : EVENT_READER,
     }
     const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
     this.#server = createServer(
-      settings,
-      protectedBy(options.tls, (socket) => this.#accept(socket)),
+      { ...settings, pauseOnConnect: tls === undefined },
+      protectedBy(tls, (socket) => this.#accept(socket)),
     ).on('connection', () => clientMemory.gate.arrived())
     access.onChange(() => {
       for (const session of this.#sessions) session.renewUser()

@@ -42,7 +42,6 @@ export interface SessionContext {
   readonly requests: RequestLog
   readonly maxLineBytes: number
   readonly clientMemory: ClientMemory
-  /** Must not reuse its buffers, because `LineReader` keeps them. */
   readonly reader: SocketReader
 }
 
@@ -133,13 +132,14 @@ export class TextSession implements FlowConnection, Requester {
   }
   readonly #written = (error?: Error | null): void => this.#onWritten(error)
 
-  constructor(socket: Socket, context: SessionContext) {
+  constructor(accepted: Socket, context: SessionContext) {
+    this.#flow = new SocketFlow(accepted, this, context)
+    const { socket } = this.#flow
     this.#socket = socket
     this.#context = context
     this.#reader = new LineReader(context.maxLineBytes)
     this.#timing = new Timing(context.clock)
     this.#login = new ClientLogin(context, 'text', socket, this.#boundary)
-    this.#flow = new SocketFlow(socket, this, context)
     this.#account = this.#flow.account
     this.#room = this.#account.newRoom()
     this.#backpressureBytes = Math.min(BACKPRESSURE_BYTES, context.clientMemory.limits.connectionBytes / 2)
@@ -229,18 +229,18 @@ export class TextSession implements FlowConnection, Requester {
     this.end()
   }
 
-  receive(chunk: Buffer): void {
-    this.#context.counters.readBytesTotal += chunk.length
+  receive(shared: Buffer, length: number): void {
+    this.#context.counters.readBytesTotal += length
     if (this.#state !== 'open') return
     if (this.#stopped) {
       this.#activeMs = this.#context.clock.now()
-      this.#flow.waiting.push(chunk, 0, chunk.length)
+      this.#flow.waiting.push(shared, 0, length)
       this.#flow.updateReading()
       this.#reportMemory()
       return
     }
     const began = !this.#reader.partial
-    this.#reader.push(chunk)
+    this.#reader.push(Buffer.from(shared.subarray(0, length)))
     this.resume()
     if (began && this.#reader.partial) this.#activeMs = this.#context.clock.now()
   }
@@ -617,6 +617,7 @@ export class TextSession implements FlowConnection, Requester {
     this.#flush()
     this.#state = 'ended'
     halfClose(this.#socket, this.#context.clock)
+    this.#flow.updateReading()
   }
 
   #onClose(): void {
@@ -646,5 +647,4 @@ function halfClose(socket: Socket, clock: Clock): void {
     const timer = clock.after(LINGER_MS, () => socket.destroy())
     socket.on('close', () => timer.cancel())
   })
-  socket.resume()
 }

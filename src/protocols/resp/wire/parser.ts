@@ -153,6 +153,11 @@ export class Parser {
     return this.#missingArguments >= 0 || this.#unreadStart < this.#unreadEnd
   }
 
+  /** The number of arguments of the current command that have yet to arrive. */
+  get missingArguments(): number {
+    return Math.max(0, this.#missingArguments)
+  }
+
   /** Bytes of the current command that have arrived, including skipped ones. */
   get arrivedBytes(): number {
     return this.pendingBytes + this.#droppedBytes
