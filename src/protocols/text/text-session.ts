@@ -344,17 +344,18 @@ export class TextSession implements FlowConnection, Requester {
     this.#flow.updateReading()
   }
 
+  /** A paused socket does not notice a disconnect, so it pauses only if more input is on its way. */
   get isBehind(): boolean {
+    return this.isExecuting && (this.#flow.waiting.bytes > 0 || this.#flow.isLastReadFull)
+  }
+
+  get isExecuting(): boolean {
     return (
       (this.#commandInProgress || this.#flow.yielded) &&
       !this.#hasBackpressure &&
       !this.#waitsForClient &&
       this.#state === 'open'
     )
-  }
-
-  get isExecuting(): boolean {
-    return this.isBehind
   }
 
   /**
