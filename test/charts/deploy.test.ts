@@ -18,6 +18,7 @@ const MACHINE = {
 const FIELDS: Readonly<Record<string, string>> = {
   'metadata.name': 'jackdaw-0',
   'metadata.namespace': 'n'.repeat(63),
+  "metadata.labels['app.kubernetes.io/instance']": 'jackdaw',
   'metadata.uid': '6a1e0f4e-3c0f-4f5e-9f0a-0d8f5ad2b7c1',
   'status.podIP': '10.0.0.1',
 }
@@ -25,7 +26,7 @@ const FIELDS: Readonly<Record<string, string>> = {
 /** Returns the environment variables of the container. */
 function variables(): Map<string, string> {
   const found = new Map<string, string>()
-  const pattern = /- name: (JACKDAW_\w+)\n +(?:value: (.+)|valueFrom:\n +fieldRef:\n +fieldPath: (.+))/g
+  const pattern = /- name: (\w+)\n +(?:value: (.+)|valueFrom:\n +fieldRef:\n +fieldPath: (.+))/g
   for (const [, name = '', value, field = ''] of manifest.matchAll(pattern)) {
     const plain = value?.replace(/^"(.*)"$/, '$1') ?? FIELDS[field] ?? ''
     found.set(
@@ -38,7 +39,7 @@ function variables(): Map<string, string> {
 
 test('every variable is an option', () => {
   const known = new Set(OPTION_NAMES.map(envOf))
-  const names = [...variables().keys()]
+  const names = [...variables().keys()].filter((name) => name.startsWith('JACKDAW_'))
   assert.ok(names.length > 0)
   assert.equal(
     names.filter((name) => !known.has(name)),
