@@ -344,7 +344,7 @@ export class TextSession implements FlowConnection, Requester {
     this.#flow.updateReading()
   }
 
-  /** A paused socket does not notice a disconnect, so it pauses only if more input is on its way. */
+  /** A paused socket does not notice a disconnect, so it pauses only if more input is coming. */
   get isBehind(): boolean {
     return this.isExecuting && (this.#flow.waiting.bytes > 0 || this.#flow.isLastReadFull)
   }
