@@ -4,9 +4,13 @@
  */
 import { Op, type Outcome } from './operation.ts'
 
-export type CacheStats = Readonly<Omit<Counters, 'count' | 'countHit'> & { nearLimitWritesTotal: number }>
+export type CacheStats = Readonly<Omit<Counters, 'count' | 'countRead'> & { nearLimitWritesTotal: number }>
 
 export class Counters {
+  /**
+   * Reads that have returned a value or a miss. A read counts together with its hit, when it ends.
+   * Otherwise a read that waits for a primary would count as a miss first, and as a hit later.
+   */
   getsTotal = 0
   hitsTotal = 0
   /** All writes except deletions of keys. */
@@ -43,15 +47,19 @@ export class Counters {
   retriedTotal = 0
   timedOutTotal = 0
 
+  /** Counts an operation that begins, unless it is a read. */
   count(code: Op): void {
-    if (isRead(code)) this.getsTotal++
-    else if (code === Op.Delete) this.deletesTotal++
+    if (isRead(code)) return
+    if (code === Op.Delete) this.deletesTotal++
     else if (code === Op.Lease || code === Op.Require || code === Op.Describe) this.otherOperationsTotal++
     else this.setsTotal++
   }
 
-  countHit(code: Op, outcome: Outcome | null): void {
-    if (isRead(code) && outcome?.existed) this.hitsTotal++
+  /** Counts an operation that has ended, if it is a read. A read that failed has no outcome. */
+  countRead(code: Op, outcome: Outcome | null): void {
+    if (!isRead(code) || outcome === null) return
+    this.getsTotal++
+    if (outcome.existed) this.hitsTotal++
   }
 }
 

@@ -108,6 +108,7 @@ export const ALSO_CI = [
   'test/integration/cluster-script.test.ts',
   'test/integration/collection-keys-differential.test.ts',
   'test/integration/dashboard.test.ts',
+  'test/integration/figures.test.ts',
   'test/integration/group-differential.test.ts',
   'test/integration/hash-differential.test.ts',
   'test/integration/hyperloglog-differential.test.ts',

@@ -211,7 +211,7 @@ export class BatchRunner {
         : operations.runFound(operation, slot, this.#context.store.peekAt(batch, i, found, handle))
     if (outcome.error !== null) return -1
     this.#counters.count(code)
-    this.#counters.countHit(code, outcome)
+    this.#counters.countRead(code, outcome)
     each(i, outcome)
     const { entry } = outcome
     return entry === null ? 0 : entry.valueEnd - entry.valueStart

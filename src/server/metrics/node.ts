@@ -269,7 +269,7 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
     ({ replication }) => replication.longestPauseMs / 1000,
   )
 
-  counter('gets_total', 'Reads requested by clients of this member.', ({ cache }) => cache.getsTotal)
+  counter('gets_total', 'Hits and misses of the clients of this member.', ({ cache }) => cache.getsTotal)
   counter('hits_total', 'Reads requested by clients of this member that found a value.', ({ cache }) => cache.hitsTotal)
   counter(
     'sets_total',

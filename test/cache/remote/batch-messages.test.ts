@@ -28,8 +28,10 @@ test('a forwarded HTTP GET takes the fast path at its primary', async () => {
   try {
     const port = await server.listen('127.0.0.1', 0)
     const responses = ['/get/k', '/v1/k', '/keys/k'].map((path) => fetch(`http://127.0.0.1:${port}${path}`))
-    await until(() => all.caches.get('a')?.stats().getsTotal === 3, 'the requests to arrive')
-    all.clock.advance(10)
+    await until(() => {
+      all.clock.advance(10)
+      return all.caches.get('a')?.stats().getsTotal === 3
+    }, 'the reads to end')
     for (const response of await Promise.all(responses)) assert.match(await response.text(), 'value of k')
     // Of the requests of other members, only those on the fast path are counted here.
     assert.is(all.caches.get('b')?.requestsTotal, 3)
