@@ -1,7 +1,7 @@
 /**
  * `npm run cluster`: starts a cluster of three members on this machine, each in its own process,
  * for development. Ctrl-C ends all of them, and so does closing the terminal. SIGUSR2 starts the
- * members that have ended.
+ * members that have ended. If a member ends before the cluster is ready, all are stopped.
  *
  * `--nodes N` changes the number of members. Member i uses the ports in `DEFAULT_PORTS` plus i, so
  * HTTP is on 8080, 8081 and 8082. With another `--base-port P`, all ports lie in the 160 ports from
@@ -74,15 +74,17 @@ const DATA_DIR =
   `data/${values.nodes}-nodes${values.profile === 'store' ? '-store' : ''}`
 const names = Array.from({ length: nodes }, (_, i) => `jackdaw-${i}`)
 const seeds = names.map((name, i) => `${name}=${HOST}:${firstPort('gossip') + i}`).join(',')
+const OTHER_PORTS = `npm run cluster -- --base-port ${basePort === 9000 ? 9200 : 9000}`
+// The members of another cluster would answer the readiness checks in place of these.
+if (await answers(firstPort('admin'))) {
+  console.error(`A cluster is already running on these ports. To start another one: ${OTHER_PORTS} --data-dir DIR`)
+  process.exit(1)
+}
 const children = names.map(startNode)
+let isReady = false
 let ending = false
 
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGHUP'] as const) {
-  process.on(signal, () => {
-    ending = true
-    for (const child of children) child.kill('SIGTERM')
-  })
-}
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGHUP'] as const) process.on(signal, stopAll)
 process.on('SIGUSR2', () => {
   for (const [i, name] of names.entries()) {
     if (ending || !hasEnded(children[i] as ChildProcess)) continue
@@ -113,10 +115,19 @@ function startNode(name: string, i: number): ChildProcess {
   child.on('exit', (code, signal) => {
     console.error(`${name} ended (${signal ?? code})`)
     if (ending) return
-    if (children.every(hasEnded)) process.exit(1)
-    console.error(`To start it again: kill -USR2 ${process.pid}`)
+    if (!isReady) {
+      process.exitCode = 1
+      process.once('exit', () => console.error(`The cluster did not start. To use other ports: ${OTHER_PORTS}`))
+      stopAll()
+    } else if (children.every(hasEnded)) process.exit(1)
+    else console.error(`To start it again: kill -USR2 ${process.pid}`)
   })
   return child
+}
+
+function stopAll(): void {
+  ending = true
+  for (const child of children) child.kill('SIGTERM')
 }
 
 function hasEnded({ exitCode, signalCode }: ChildProcess): boolean {
@@ -132,10 +143,12 @@ function firstPort(protocol: Protocol): number {
 async function ready(): Promise<void> {
   for (const i of names.keys()) {
     while (!(await answers(firstPort('admin') + i))) {
-      if (hasEnded(children[i] as ChildProcess)) return
+      if (ending) return
       await new Promise((resolve) => setTimeout(resolve, 100))
     }
   }
+  if (ending) return
+  isReady = true
   console.log(`
 ${nodes} members of one cache are ready. Try in another terminal:
 
