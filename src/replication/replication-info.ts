@@ -72,8 +72,13 @@ export class ReplicationInfo {
         if (member !== undefined) copies.push(member.isInSync(slot, own) ? member.complete : member.partial)
       }
       for (let rank = 0; rank < view.copyCount; rank++) add(view.ring.at(slot, rank))
-      // Add the temporary replicas, which only the slot's primary knows of.
-      if (own) for (const { peer } of this.#replicas.of(slot)) if (!view.isAssigned(slot, peer.name)) add(peer.name)
+      // Add the temporary replicas, such as substitutes. The primary knows all of them. The other
+      // members learn of one when it publishes that its copy is in sync.
+      if (own) {
+        for (const { peer } of this.#replicas.of(slot)) if (!view.isAssigned(slot, peer.name)) add(peer.name)
+      } else if (owner !== undefined && view.copyCount > 1 && !copies.some(({ complete }) => complete)) {
+        for (const [name, member] of members) if (member.isInSync(slot, own)) add(name)
+      }
       return copies
     }
   }

@@ -143,6 +143,22 @@ test('a killed member is reported dead, its slots fail over, and clients are not
   run.close()
 })
 
+test('while the copies of a dead member wait, all members count the same slots without a replica', () => {
+  const run = running(4, 4)
+  for (let i = 0; i < 100; i++) set(run.instance('jackdaw-0'), `key-${i}`, 'value', () => {})
+  run.clock.advance(1000)
+  run.kill('jackdaw-3', true)
+  run.clock.advance(10_000)
+  for (const name of ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']) {
+    const { uncopiedSlots, members } = report(run, run.instance(name))
+    const followers = members.flatMap(({ figures }) => figures?.followers ?? [])
+    const outOfSync = followers.reduce((sum, { incompleteSlots }) => sum + incompleteSlots, 0)
+    assert.ok(outOfSync > 0)
+    assert.is(uncopiedSlots, outOfSync, name)
+  }
+  run.close()
+})
+
 /** The slots that `instance` replicates, grouped by the state that its own topology reports. */
 function ownCopies(instance: Instance): { complete: number[]; partial: number[] } {
   const own = { complete: [] as number[], partial: [] as number[] }

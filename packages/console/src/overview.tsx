@@ -407,7 +407,7 @@ function Copies({ copies, members, numbers }: CopiesProps): JSX.Element {
             <span>
               {countOf(slots, 'slot')} from <MemberName name={from} numbers={numbers} />
             </span>
-            <b>{percent(done / slots)}</b>
+            <b>{isWaiting ? 'waiting' : percent(done / slots)}</b>
           </div>
           <span class="dim">
             to <MemberName name={to} numbers={numbers} />
@@ -417,7 +417,7 @@ function Copies({ copies, members, numbers }: CopiesProps): JSX.Element {
             <span>
               {whole(done)} of {whole(slots)} in sync
             </span>
-            <span>{leftMs === null ? '' : `about ${durationOf(leftMs)} left`}</span>
+            <span>{isWaiting || leftMs === null ? '' : `about ${durationOf(leftMs)} left`}</span>
           </div>
         </div>
       ))}

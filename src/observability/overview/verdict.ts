@@ -220,14 +220,17 @@ function summaryOf(facts: Facts, awaited: readonly string[]): Summary {
 
 /**
  * Estimates how many keys each primary has in the slots of `groups`, and returns the largest
- * number. Assumes that a member's keys are spread evenly over its slots.
+ * number. These slots are not empty, because an empty slot is in sync at once. So the estimate uses
+ * the mean of the slots that have keys, assuming that keys are spread at random (Poisson).
  */
 function keysOf(groups: readonly SlotGroup[], members: readonly ShownMember[]): number {
-  const keys = members.map((member) => {
+  const estimates = members.map((member) => {
     const slots = groups.reduce((sum, group) => sum + (group.primary === member.name ? group.slots : 0), 0)
-    return ((member.keys ?? 0) * slots) / (member.slots || 1)
+    const keys = member.keys ?? 0
+    const usedSlots = member.slots * (1 - Math.exp(-keys / member.slots))
+    return usedSlots > 0 ? keys * Math.min(1, slots / usedSlots) : 0
   })
-  return Math.ceil(Math.max(0, ...keys))
+  return Math.ceil(Math.max(0, ...estimates))
 }
 
 function check(isOk: boolean, otherwise: Level, text: string, isWarning = false): Verdict['checks'][number] {

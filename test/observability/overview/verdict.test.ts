@@ -80,7 +80,8 @@ test('slots without a primary are worse than everything else', () => {
 })
 
 test('the number of keys at risk is that of the member with the most keys without a replica', () => {
-  const slots = [group('a', 4096), group('a', 4096, 'b'), group('b', 2048), group('b', 6144, 'a')]
+  // The 1,000 keys of a member are in about 941 of its slots.
+  const slots = [group('a', 470), group('a', 7722, 'b'), group('b', 200), group('b', 7992, 'a')]
   const { text } = verdictOf({
     members: [member('a'), member('b')],
     slots,
