@@ -104,12 +104,12 @@ export class JsonScanner {
   }
 
   expect(byte: number, what: string): void {
-    if (!this.take(byte)) throw this.error(`${what} is missing`)
+    if (!this.take(byte)) throw this.error(`expected ${what}`)
   }
 
   /** Skips a string and stores its position. */
   string(what: string): void {
-    this.expect(QUOTE, what)
+    if (!this.take(QUOTE)) throw this.error(`expected ${what} in double quotes`)
     const bytes = this.#bytes
     this.stringStart = this.#at
     this.stringEscaped = false
@@ -196,7 +196,7 @@ export class JsonScanner {
     const bytes = this.#bytes
     const start = this.#at
     while ((bytes[this.#at] ?? 0) >= ZERO && (bytes[this.#at] as number) <= NINE) this.#at++
-    if (this.#at === start) throw this.error('a digit is missing')
+    if (this.#at === start) throw this.error('expected a digit')
   }
 
   #literal(byte: number): void {
@@ -205,7 +205,7 @@ export class JsonScanner {
       word === undefined ||
       this.#bytes.compare(word, 0, word.length, this.#at, Math.min(this.#at + word.length, this.#bytes.length)) !== 0
     ) {
-      throw this.error('a value is missing')
+      throw this.error('expected a value')
     }
     this.#at += word.length
   }

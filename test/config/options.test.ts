@@ -276,6 +276,8 @@ test('an invalid value is rejected with the option, the value and the limit', ()
   const cases: [argv: string[], sentence: string | RegExp][] = [
     [['--nonsense', '1'], 'unknown option --nonsense'],
     [['--nonsense=1'], 'unknown option --nonsense'],
+    [['--max-memory', '1gb'], 'did you mean --max-memory-bytes?'],
+    [['--max', '1'], 'unknown option --max; --help'],
     [['-p', '1'], 'unknown option -p'],
     [['8080'], '"8080" is not an option'],
     [['--http-port'], '--http-port needs a value'],

@@ -139,20 +139,23 @@ export class HttpServer {
     if (found === undefined && UPSTASH_SUBSCRIPTION.test(exchange.path)) {
       exchange.send(404, JSON_TYPE, '{"error":"ERR subscriptions are not supported over HTTP: use the Redis port"}')
     } else if (found === undefined) {
-      const hint = `metrics and health checks are on the admin port (${this.#adminPort || 'see the log'}): /metrics, /livez, /readyz`
-      exchange.fail(
-        new CacheError(
-          'ROUTE_NOT_FOUND',
-          ADMIN_PATH.test(exchange.path) ? hint : 'there is no such path: /docs lists all',
-        ),
-      )
+      exchange.fail(new CacheError('ROUTE_NOT_FOUND', `there is no such path. ${this.#hintFor(exchange)}`))
     } else if (method === 'OPTIONS') {
       exchange.header('allow', found.allow).sendNothing(204)
     } else {
       const { allow } = found
-      const hint = found.path === '/get' ? '. To read one key, use GET /get/{key}' : ''
-      exchange.header('allow', allow).fail(new CacheError('METHOD_NOT_ALLOWED', `this path supports ${allow}${hint}`))
+      const reason = `this path supports ${allow}. ${this.#hintFor(exchange)}`
+      exchange.header('allow', allow).fail(new CacheError('METHOD_NOT_ALLOWED', reason))
     }
     return null
+  }
+
+  /** Returns advice for a request that matches no route. */
+  #hintFor({ path, request }: Exchange): string {
+    if (request.method === 'DELETE' || path.startsWith('/delete/')) return 'To delete one key, use DELETE /v1/{key}'
+    if (path === '/get') return 'To read one key, use GET /get/{key}'
+    if (!ADMIN_PATH.test(path)) return '/docs lists all routes'
+    const port = this.#adminPort || 'see the log'
+    return `This port has /live and /ready, and the admin port (${port}) has /metrics, /livez and /readyz`
   }
 }

@@ -330,6 +330,17 @@ test('invalid HTTP is answered with JSON, and the connection is closed', async (
 test('the paths of the admin port say where they are', async ({ port }) => {
   for (const path of ['/metrics', '/healthz']) assert.match((await call(port, path)).text, 'admin port (9123)')
   assert.not.match((await call(port, '/metric')).text, 'admin port')
+  assert.match((await call(port, '/health')).text, '/live and /ready')
+})
+
+test('a wrong attempt to delete a key is told the right route', async ({ port }) => {
+  for (const path of ['/get/a', '/delete/a'])
+    assert.match((await call(port, path, { method: 'DELETE' })).text, 'DELETE /v1/{key}')
+})
+
+test('a key without double quotes is reported as such', async ({ port }) => {
+  for (const body of ['{a:1}', '{"a":1,}'])
+    assert.match((await call(port, '/set', { method: 'POST', body })).text, 'expected a key in double quotes')
 })
 
 test('/ redirects browsers to the console and returns the pairs to other clients', async ({ port }) => {
