@@ -34,6 +34,8 @@ export class Timing implements Phases {
   forwardedTo = ''
   /** Set for a blocking request. It waits on purpose, so it never counts as slow. */
   isBlocking = false
+  /** How long the request has waited on purpose. Latency metrics leave this time out. */
+  blockedMs = 0
   readonly #clock: Clock
   #phase: Phase = 'execute'
   #sinceMs = 0
@@ -50,7 +52,7 @@ export class Timing implements Phases {
 
   /** Resets the stopwatch for a new request. All times are values of `Clock.now`. */
   start(nowMs: number = this.#clock.now()): this {
-    this.queueMs = this.forwardMs = this.executeMs = this.replicateMs = this.#remoteMs = 0
+    this.queueMs = this.forwardMs = this.executeMs = this.replicateMs = this.blockedMs = this.#remoteMs = 0
     this.forwardedTo = ''
     this.isBlocking = false
     this.#phase = 'execute'

@@ -17,6 +17,7 @@ import type { Clock, Timer } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Entry } from '../model/entry.ts'
 import { CacheError } from '../model/errors.ts'
+import type { Timing } from '../model/timing.ts'
 import type { Version } from '../model/version.ts'
 import { rethrowIfFatal } from './error-boundary.ts'
 import { type Attempt, KeyWaiters } from './key-waiters.ts'
@@ -41,6 +42,8 @@ export interface LeaseRequest {
   readonly refreshMs: number
   readonly requester: Requester
   readonly room?: ResponseRoom | null
+  /** Gets the duration of the wait, as `blockedMs`. */
+  readonly timing?: Timing | null
 }
 
 /** The result of a lease read. All fields are `null` if another client still computes the value. */
@@ -144,9 +147,11 @@ export class LeaseReads {
     const name = `${request.database} ${request.key.toString('latin1')}`
     const group = this.#groups.get(name) ?? this.#createGroup(request)
     this.#groups.set(name, group)
+    const sinceMs = this.#clock.now()
     const finish: LeaseDone = (result) => {
       if (!group.waiters.delete(waiter)) return
       timer.cancel()
+      if (request.timing) request.timing.blockedMs = this.#clock.now() - sinceMs
       if (group.waiters.size === 0) {
         this.#groups.delete(name)
         group.stop()

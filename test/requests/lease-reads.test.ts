@@ -6,7 +6,7 @@ import { SILENT } from '../../src/lib/logger.ts'
 import { LeaseReads, type LeaseRequest } from '../../src/requests/lease-reads.ts'
 import { httpServer } from '../protocols/http/harness.ts'
 import { accessWith } from '../support/access.ts'
-import { FakeClock } from '../support/fake-clock.ts'
+import { FakeClock, SteppedClock } from '../support/fake-clock.ts'
 import { type LocalCache, localCache } from '../support/local-cache.ts'
 import { deleteOf } from '../support/operations.ts'
 import { respClient } from '../support/resp-server.ts'
@@ -75,6 +75,27 @@ scene('one client gets the lease, and a waiting one gets its value', async ({ as
   assert.is(await ask('SET', 'k', 'v', 'IFLEASE', token), 'OK')
   assert.is(String(await waiting), 'v,')
   assert.is(await ask('SET', 'k', 'again', 'IFLEASE', token), 'null')
+})
+
+test('the wait for a lease is no HTTP latency', async () => {
+  const clock = new SteppedClock()
+  const { cache, stats } = localCache({ clock })
+  const seconds: number[] = []
+  const web = httpServer({ cache, clock, observe: (_route, _status, each) => seconds.push(each) })
+  const url = `http://127.0.0.1:${await web.listen('127.0.0.1', 0)}/v1/k`
+  const read = async (): Promise<string> => (await fetch(url, { headers: { 'cache-lease': '60s; wait=2s' } })).text()
+  try {
+    await read()
+    const waiting = read()
+    await until(() => stats().getsTotal === 2, 'the waiter')
+    clock.advance(2000)
+    await waiting
+    assert.equal(seconds, [0, 0])
+  } finally {
+    const closed = web.close(0)
+    clock.advance(0)
+    await closed
+  }
 })
 
 for (const words of ['DEL k', 'UNLINK j k', 'SET k v', 'SET k v PX 1', 'INVALIDATE PREFIX k', 'FLUSHDB', 'FLUSHALL']) {

@@ -12,6 +12,7 @@ import {
 import type { ResponseRoom } from '../../cache/response-room.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CacheError } from '../../model/errors.ts'
+import type { Timing } from '../../model/timing.ts'
 import type { RefusalLog } from '../../observability/refusal-log.ts'
 import type { WorkTicket } from '../../requests/work-limit.ts'
 import type { AuthorizedCall, CallLogins } from './call-logins.ts'
@@ -56,6 +57,7 @@ class InterceptedCall extends ServerInterceptingCall implements AuthorizedCall {
   readonly #context: InterceptorContext
   readonly #memory: CallMemory
   readonly #startMs: number
+  timing: Timing | null = null
   #stopWaiting = (): void => {}
   #metadata: Metadata | null = null
   #isExecuted = false
@@ -186,6 +188,6 @@ class InterceptedCall extends ServerInterceptingCall implements AuthorizedCall {
     this.#stopWaiting()
     const { counters, clock, logins } = this.#context
     if (this.#metadata !== null) logins.ended(this.#metadata)
-    counters.count(methodOf(this.#path), code, (clock.now() - this.#startMs) / 1000)
+    counters.count(methodOf(this.#path), code, (clock.now() - this.#startMs - (this.timing?.blockedMs ?? 0)) / 1000)
   }
 }

@@ -16,6 +16,8 @@ import type { Connections } from './connection.ts'
 import type { Methods } from './method.ts'
 
 export interface AuthorizedCall {
+  /** Set when the handler of the call begins. */
+  timing: Timing | null
   readonly room: ResponseRoom | null
   readonly ticket: WorkTicket | null
   /** Ends the call with an error, because its user has lost a permission. */
@@ -69,6 +71,7 @@ export class CallLogins {
   cacheOf(metadata: Metadata, timing: Timing, boundary: ErrorBoundary): UserCache {
     const authorized = this.#calls.get(metadata)
     if (authorized === undefined) throw new Error('the call is not authorized')
+    authorized.call.timing = timing
     return authorized.grant.cache.forRequest(timing, boundary, authorized.call.room, authorized.call.ticket)
   }
 

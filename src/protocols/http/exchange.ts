@@ -371,8 +371,8 @@ export class Exchange implements Requester {
   #count(status: number): void {
     const { counters, requests } = this.context
     const { request, route } = this
-    const { durationMs } = this.#timing.update()
-    counters.count(route, status, durationMs / 1000)
+    const { durationMs, blockedMs } = this.#timing.update()
+    counters.count(route, status, (durationMs - blockedMs) / 1000)
     const key = this.#cache?.firstKey ?? null
     // Drop the reference to the request's first key. The key can be a view of the request body,
     // which would then stay in memory while the connection is idle.

@@ -45,7 +45,7 @@ export type StatusClass = (typeof STATUS_CLASSES)[number]
 
 /**
  * Called once for each response, when its head is sent. `seconds` is the time since the request had
- * arrived completely.
+ * arrived completely, without its wait for a lease.
  */
 export type ObserveRequest = (route: HttpRoute, status: number, seconds: number) => void
 

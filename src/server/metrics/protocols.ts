@@ -245,14 +245,14 @@ export function registerProtocolMetrics(
 
   const latency = (name: string, help: string, label: string) =>
     metrics.histogram(`jackdaw_${name}_duration_seconds`, help, [label], LATENCY_BOUNDS)
-  const http = latency('http_request', 'Time to answer an HTTP request.', 'route')
+  const http = latency('http_request', 'Time to answer an HTTP request, without its wait for a lease.', 'route')
   const resp = latency(
     'resp_command',
     'Time to execute a Redis command. Commands that arrive together share their time equally.',
     'command',
   )
   const text = latency('text_command', 'Time to answer a command of the text protocol.', 'command')
-  const grpc = latency('grpc_call', 'Time to complete a gRPC call.', 'method')
+  const grpc = latency('grpc_call', 'Time to complete a gRPC call, without its wait for a lease.', 'method')
   return {
     http: (route, _status, seconds) => http.observe(seconds, route),
     resp: (command, seconds, times) => resp.observeMany(seconds, times, command),

@@ -135,6 +135,21 @@ test('Set can keep the TTL and the tags of the old value', () =>
     assert.is((await client.call<Failure>('Set', { key, value, tags, keep_tags: true })).name, 'body_invalid')
   }))
 
+test('the wait for a lease is no latency', () => {
+  const clock = new FakeClock()
+  const { cache, stats } = localCache({ clock })
+  const seconds: number[] = []
+  return withServer({ cache, clock, observe: (_method, each) => seconds.push(each) }, async ({ client }) => {
+    const lease = () => client.call('GetLease', { key, lease_ms: 60_000, wait_ms: 2000 })
+    await lease()
+    const waiting = lease()
+    await until(() => stats().getsTotal === 2)
+    clock.advance(2000)
+    await waiting
+    assert.equal(seconds, [0, 0])
+  })
+})
+
 test('one client gets the lease, and waiting ones get its value or the end of the server', () => {
   const { cache, stats } = localCache({ clock: new FakeClock() })
   return withServer({ cache }, async ({ client, server }) => {

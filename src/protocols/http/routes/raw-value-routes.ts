@@ -199,10 +199,8 @@ function get({ cache, leases }: RouteParts, exchange: Exchange): void {
     if (entry === null) exchange.fail(error ?? KEY_NOT_FOUND)
     else sendEntry(cache, exchange, entry, preconditions)
   }
-  leases.read(
-    { ...lease, database: exchange.cache.database, key, requester: exchange, room: exchange.cache.room },
-    exchange.boundary.around(respond),
-  )
+  const { database, room, timing } = exchange.cache
+  leases.read({ ...lease, database, key, requester: exchange, room, timing }, exchange.boundary.around(respond))
 }
 
 function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry, preconditions: Preconditions): void {
