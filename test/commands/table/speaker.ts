@@ -55,6 +55,11 @@ export class Speaker {
     this.#control.ended = true
   }
 
+  /** Closes the client's side of the connection. */
+  halfClose(): void {
+    this.#session.gone = true
+  }
+
   /** Arguments and reply are latin1 strings: one character for each byte. */
   say(...words: readonly (string | number)[]): string {
     const sent = words.map((word) => Buffer.from(String(word), 'latin1'))

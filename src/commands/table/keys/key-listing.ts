@@ -3,10 +3,11 @@
  *
  * The keys are stored as encoded bulk strings to save memory, and the size of the list is limited.
  * Other clients are served between two pages and, if the filter is slow, within a page. The listing
- * ends if the connection breaks. After a half-close it continues, as the client may still read.
+ * ends if the connection breaks, or if it takes long and the client has closed its side.
  */
 import type { User } from '../../../access/index.ts'
 import type { ScanQuery } from '../../../cache/cache.ts'
+import { clientGone } from '../../../cache/response-room.ts'
 import { showAsJson } from '../../../collections/index.ts'
 import { type Bytes, ByteWriter } from '../../../lib/bytes.ts'
 import { forEachInSlices } from '../../../lib/time-slice.ts'
@@ -17,6 +18,11 @@ import type { ReplyWriter } from '../../reply-writer.ts'
 import type { Call } from '../command.ts'
 
 const LINE_END = Buffer.from('\r\n', 'latin1')
+/**
+ * A listing fails after this time if its client has closed its side of the connection. A shorter
+ * one is completed, because a close looks like a half-close, after which the client still reads.
+ */
+const ABANDONED_AFTER_MS = 500
 
 interface KeyWalkOptions {
   readonly query: ScanQuery
@@ -125,6 +131,7 @@ export function listKeys(
   done: Done<KeyList>,
 ): void {
   const { clock } = session
+  const startMs = clock.now()
   const keys = new KeyList(options.query.values)
   const scan = scanWithRoom(cache, options.query, session.room, () => keys.bytes)
   const gather = gatherer(keys, session.user, options)
@@ -147,6 +154,7 @@ export function listKeys(
       }
       forEachInSlices(clock, page.entries, gather, () => {
         if (keys.more || keys.isUndecided || keys.refusal !== null || page.done) end(keys.refusal)
+        else if (session.gone && clock.now() - startMs >= ABANDONED_AFTER_MS) end(clientGone())
         else clock.soon(next)
       })
     })
