@@ -10,11 +10,7 @@ import session from 'express-session'
 import { createClient } from 'redis'
 
 function connect() {
-  const client = createClient({
-    url: process.env.CACHE_URL ?? 'redis://127.0.0.1:6379',
-    // Reconnects before a member stops. The URL must have a port for that.
-    maintEndpointType: 'none',
-  })
+  const client = createClient({ url: process.env.CACHE_URL ?? 'redis://127.0.0.1:6379' })
   // Without a listener for errors, the process would end when a member closes the connection.
   client.on('error', console.error).connect().catch(console.error)
   return client
@@ -40,8 +36,8 @@ app.post('/logout', ({ session }, response, next) =>
 )
 app.listen(process.env.PORT ?? 3000)
 
-// Replace a client that does not answer within 5 s. node-redis 6.4 has no time limit for replies,
-// and once it has moved to another member, it cannot restore a lost connection.
+// Replace a client that does not answer within 5 s. node-redis 6.4 has no reply timeout,
+// so it would keep waiting for a pod on a failed node.
 while (true) {
   await sleep(1000)
   if (await Promise.race([store.client.ping().catch(console.error), sleep(5000)])) continue
