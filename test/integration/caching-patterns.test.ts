@@ -48,8 +48,8 @@ for (const { extension, tool, flags, probe } of LANGUAGES) {
         .replace('jackdaw-client', CLIENT.href)
         .replaceAll('addresses:', 'connectTimeoutMs: 30_000, requestTimeoutMs: 30_000, addresses:')
       const { stdout } = await promisify(execFile)(tool, [...flags, program], { timeout: PATIENCE_MS })
-      const promised = [...source.matchAll(/\S +(?:#|\/\/) (.*)$/gm)].map(([, text]) => text).join('')
-      assert.is(stdout.replace(/\s/g, ''), promised.replace(/\s/g, ''))
+      const promised = [...source.matchAll(/\S +(?:#|\/\/) (.*)$/gm)].map(([, text]) => `${text}\n`).join('')
+      assert.is(stdout, promised)
     })
   }
 }

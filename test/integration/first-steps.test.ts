@@ -16,7 +16,7 @@ import { checkedScript, shellBlocks } from '../support/shell-blocks.ts'
 import { missing, skipIf } from '../support/skip.ts'
 import { until } from '../support/until.ts'
 
-const test = skipIf(whyNoNetwork() ?? missing('curl', 'redis-cli'), suite('integration: first steps'))
+const test = skipIf(whyNoNetwork() ?? missing('curl', 'redis-cli', 'script'), suite('integration: first steps'))
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 /** A block with such a command starts the server for the blocks after it. */

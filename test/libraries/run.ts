@@ -226,9 +226,9 @@ async function testExample(
   const adapted = program.replaceAll('6379', String(port)).replaceAll('localhost:8080', new URL(url).host)
   writeFileSync(`${CACHE}/${folder}/${file}`, adapted)
   const { succeeded, output } = await run([...example.slice(0, -1), `${folder}/${file}`] as unknown as Command)
-  const printed = output.replace(/^SLF4J.*$/gm, '').replace(/\s/g, '')
-  const promised = [...program.matchAll(/(?:#|\/\/) (.*)$/gm)].map(([, text]) => text).join('')
-  const isRight = succeeded && printed === promised.replace(/\s/g, '')
+  const printed = output.replace(/^SLF4J.*\n/gm, '')
+  const promised = [...program.matchAll(/(?:#|\/\/) (.*)$/gm)].map(([, text]) => `${text}\n`).join('')
+  const isRight = succeeded && printed === promised
   total[isRight ? 'passed' : 'failed']++
   console.log(
     `${isRight ? 'ok   ' : 'FAIL '} example for ${name}, cluster of ${members.length}${isRight ? '' : `\n${output}`}`,

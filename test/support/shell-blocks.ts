@@ -32,15 +32,19 @@ export function requireFortioSuccess(output: string): void {
 }
 
 /**
- * Returns a script for bash. It fails if a command fails, or if the standard output does not end
- * with that of the block. White space is ignored.
+ * Returns a script for bash. It fails if a command fails, or if a terminal does not show exactly
+ * the output of the block. `script` provides the terminal: redis-cli prints differently to a pipe.
  */
 export function checkedScript({ commands, output }: ShellBlock): string {
-  if (output === '') return `set -e\n${commands}`
-  return `set -e
-printed=$(set -e\n${commands})
-[[ $(tr -d '[:space:]' <<<"$printed") == *'${output.replace(/\s/g, '')}' ]] ||
-  { echo "unexpected output: $printed" >&2; exit 1; }`
+  const script = `set -e\n${commands}`
+  if (output === '') return script
+  return `set -o pipefail
+SHELL=$BASH script --quiet --return --command ${quoted(script)} /dev/null </dev/null |
+  diff --unified --strip-trailing-cr <(printf %s ${quoted(output)}) - >&2`
+}
+
+function quoted(text: string): string {
+  return `'${text.replaceAll("'", `'\\''`)}'`
 }
 
 function read(page: string): string {
