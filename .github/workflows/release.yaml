@@ -11,8 +11,11 @@ jobs:
   test:
     uses: ./.github/workflows/test.yaml
 
+  k3d:
+    uses: ./.github/workflows/k3d.yaml
+
   publish:
-    needs: test
+    needs: [test, k3d]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:
@@ -61,7 +64,9 @@ jobs:
         run: |
           helm show chart "oci://$OWNER/charts/jackdaw" --version "${GITHUB_REF_NAME#v}" ||
             helm push "$RUNNER_TEMP/release/jackdaw-${GITHUB_REF_NAME#v}.tgz" "oci://$OWNER/charts"
+      # Optional, because it needs an npm account.
       - name: Publish the client
+        if: vars.PUBLISH_TO_NPM == 'true'
         working-directory: ${{ runner.temp }}/release
         run: |
           test -n "$(npm view "jackdaw-client@${GITHUB_REF_NAME#v}" version)" ||
