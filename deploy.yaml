@@ -1,5 +1,5 @@
-# This cache is open: it has no password, and its Ingress accepts all host names. Everybody who
-# reaches the ingress can read, write and flush it. Use it to try Jackdaw, and the chart otherwise.
+# This cache is open: it has no password, and its Ingress accepts all host names. Anyone who can
+# reach the ingress can read, write and flush it. Use it to try Jackdaw, and the chart otherwise.
 #
 # Generated from charts/jackdaw by `npm run render`. Change the chart, not this file.
 # To choose a namespace: `kubectl apply -n NAMESPACE -f deploy.yaml`.

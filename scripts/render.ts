@@ -15,8 +15,8 @@ import { PROFILES } from '../src/config/profiles.ts'
 const root = fileURLToPath(new URL('..', import.meta.url))
 const isCheck = process.argv[2] === '--check'
 
-const HEADER = `# This cache is open: it has no password, and its Ingress accepts all host names. Everybody who
-# reaches the ingress can read, write and flush it. Use it to try Jackdaw, and the chart otherwise.
+const HEADER = `# This cache is open: it has no password, and its Ingress accepts all host names. Anyone who can
+# reach the ingress can read, write and flush it. Use it to try Jackdaw, and the chart otherwise.
 #
 # Generated from charts/jackdaw by \`npm run render\`. Change the chart, not this file.
 # To choose a namespace: \`kubectl apply -n NAMESPACE -f deploy.yaml\`.

@@ -173,7 +173,7 @@
   annotations:
     summary: A member cannot shrink to the lower memory limit of its pod.
     runbook_url: storage.md#jackdawcannotshrink
-    description: "The entries of {{ $labels.pod }} take {{ $value | humanize1024 }}B too much, and may not be evicted. Writes are refused."
+    description: "The entries of {{ $labels.pod }} take {{ $value | humanize1024 }}B too much, and cannot be evicted. Writes are refused."
 - alert: JackdawEvictionStorm
   expr: >-
     sum by (pod) (rate(jackdaw_evictions_total{<selector>}[10m])) * 3600
@@ -265,7 +265,7 @@
   for: 2m
   labels: { severity: warning }
   annotations:
-    summary: Keys that may not be evicted fill 80 % of the memory.
+    summary: Non-evictable keys fill 80 % of the memory.
     runbook_url: storage.md#jackdawmemoryfillingup
     description: "The memory of {{ $labels.pod }} is {{ $value | humanizePercentage }} full. At 100 %, writes are refused. Raise the memory limit, or delete keys."
 # A failover can refuse writes for a moment. So a lack of members must last for minutes.

@@ -8,5 +8,5 @@ curl -s -H 'Cache-Lease: 10s; wait=20s' $url &  # 42 orders
 curl -s -o /dev/null -H "Cache-Lease-Token: $token" -d '42 orders' "$url?ttl=60"
 wait
 
-# The lease has ended.
+# The lease has then ended, so a late write is rejected.
 curl -s -o /dev/null -w '\n%{http_code}\n' -H "Cache-Lease-Token: $token" -d late $url  # 412

@@ -25,7 +25,7 @@ export const DEFAULT_USER = 'default'
 
 const PROTECTED =
   'protected mode: no password is set, so this member serves only clients on its own machine. Set a password (--password-file or ' +
-  '--acl-file), or let everybody in with --protected-mode=off'
+  '--acl-file), or allow all clients with --protected-mode=off'
 
 const ALL_RIGHTS = `user ${DEFAULT_USER} on nopass ~* &* +@all`
 /** ACL rules that allow the read-only administrative commands. */

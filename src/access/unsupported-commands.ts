@@ -19,7 +19,7 @@ const FEATURES: Readonly<Record<string, readonly string[]>> = {
     geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore
   `),
   functions: ['fcall', 'fcall_ro', ...subcommands('function', 'delete dump flush help kill list load restore stats')],
-  'expiring fields of hashes': words(`
+  'hash field expiration': words(`
     hexpire hexpireat hexpiretime hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl
   `),
   modules: [

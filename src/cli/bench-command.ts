@@ -49,7 +49,7 @@ export function addBenchCommand(shell: Shell): void {
       wholeNumber(1, 1024),
       10,
     )
-    .option('-p, --pipeline <n>', 'concurrent requests of each client', wholeNumber(1, 1024), 1)
+    .option('-p, --pipeline <n>', 'concurrent requests per client', wholeNumber(1, 1024), 1)
     .option('--gets <share>', 'share of reads, 0 to 1; the rest are writes', readShare, 0.9)
     .option('--keys <n>', 'number of keys', wholeNumber(1, 100_000_000), 10_000)
     .option('--value-bytes <n>', 'size of each value', wholeNumber(0, 32 * 1024 * 1024), 64)

@@ -24,8 +24,8 @@ export function addServerCommands(shell: Shell): void {
     .action(() => start(shell.terminal))
 
   clientCommand(shell, 'ping', 'check whether a server responds').action(withClient(shell, ping))
-  clientCommand(shell, 'stats', 'print information and statistics of one member').action(withClient(shell, stats))
-  clientCommand(shell, 'flush', 'delete all keys of all databases')
+  clientCommand(shell, 'stats', 'print information and statistics for one member').action(withClient(shell, stats))
+  clientCommand(shell, 'flush', 'delete all keys in all databases')
     .option('-n, --database <n>', 'only this database', wholeNumber(0, MAX_DATABASE))
     .option('-y, --yes', 'do not ask for confirmation; required without a terminal')
     .action(withClient<FlushOptions>(shell, flush))

@@ -73,7 +73,7 @@ export function clientCommand(shell: Shell, name: string, summary: string, optio
       .addOption(
         new Option(
           '-a, --address <host:port>',
-          'address or redis:// URL of a member or Service; repeat it or separate several by commas (default: 127.0.0.1:6379)',
+          'address or redis:// URL of a member or Service; repeat it or separate several with commas (default: 127.0.0.1:6379)',
         )
           .env('JACKDAW_ADDRESSES')
           .argParser((text: string, earlier: readonly string[] = []) => [...earlier, ...listOf(text)]),
@@ -84,14 +84,14 @@ export function clientCommand(shell: Shell, name: string, summary: string, optio
         'file with the password (default: JACKDAW_PASSWORD, or the file JACKDAW_PASSWORD_FILE)',
       )
       .option('--tls', 'connect with TLS, as for an address that begins with rediss://')
-      .option('--cacert <file>', 'CA certificates for TLS (default: those of Node.js)')
+      .option('--cacert <file>', 'CA certificates for TLS (default: the Node.js root CAs)')
       .option('--cert <file>', 'client certificate for TLS')
       // The option is not called `--key`, because some commands use that name for a key of the
       // cache.
       .option('--cert-key <file>', 'private key of the client certificate')
       .option('--sni <host>', 'name in the certificates of all members (default: the host of the address)')
       .addOption(
-        new Option('-t, --timeout <duration>', 'time limit of each request, such as 500ms, 30s or 5m')
+        new Option('-t, --timeout <duration>', 'timeout for each request, such as 500ms, 30s or 5m')
           .argParser(readDuration)
           .default(DEFAULT_TIMEOUT_MS, '5s'),
       )
@@ -118,7 +118,7 @@ export interface AckOptions {
 export function ackOption(): Option {
   return new Option(
     '--ack <when>',
-    'wait until the primary, one replica, or all replicas have stored the write (default: as the server)',
+    'wait until the primary, one replica, or all replicas have stored the write (default: the server setting)',
   ).choices(['local', 'replica', 'all'])
 }
 

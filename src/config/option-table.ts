@@ -207,7 +207,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'choice', values: Object.keys(PROFILES) as Profile[] },
     fallback: 'cache',
     doc:
-      'Defaults for a kind of use. Each option can still be set. `cache` has the defaults of this list. ' +
+      'Preset defaults, which other options override. `cache` has the defaults of this list. ' +
       `${describeProfile('read-heavy')} ${describeProfile('store')} A single member outside Kubernetes keeps \`ack=local\`.`,
   },
   name: {
@@ -228,7 +228,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   host: {
     type: LISTEN_HOST,
     fallback: '127.0.0.1',
-    doc: 'Address on which all ports listen. `*` stands for all addresses of the machine; the container image sets it.',
+    doc: 'Address on which all ports listen. `*` means all interfaces; the container image sets it.',
   },
   advertiseHost: {
     type: HOST,
@@ -252,7 +252,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
       rule: 'a comma-separated list of http, resp, cluster, text and grpc',
     },
     fallback: 'http,resp,cluster,text,grpc',
-    doc: 'Protocols for clients. The ports of the others stay closed. The console needs `http`, and the command line `resp`.',
+    doc: 'Client protocols to enable. The other ports stay closed. The console needs `http`, and the CLI needs `resp`.',
   },
   httpPort: { type: PORT, fallback: 8080, doc: 'HTTP port. 0 uses any free port.' },
   respPort: { type: PORT, fallback: 6379, doc: 'Port for Redis clients (RESP). 0 uses any free port.' },
@@ -261,7 +261,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: 6380,
     doc: 'Port for Redis Cluster clients, which are redirected (`MOVED`) to the primary of a key. 0 uses any free port.',
   },
-  textPort: { type: PORT, fallback: 31_337, doc: 'Port of the text protocol, for telnet. 0 uses any free port.' },
+  textPort: { type: PORT, fallback: 31_337, doc: 'Text protocol port, for telnet. 0 uses any free port.' },
   grpcPort: { type: PORT, fallback: 50_051, doc: 'gRPC port. 0 uses any free port.' },
   gossipPort: { type: PORT, fallback: 7946, doc: 'Gossip port, UDP and TCP. 0 uses any free port.' },
   peerPort: { type: PORT, fallback: 7947, doc: 'Port for gRPC streams between members. 0 uses any free port.' },
@@ -271,7 +271,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: null,
     fallbackText: 'none',
     doc:
-      'Keys that all members share. They sign gossip, and encrypt and prove both sides of the streams between members. The first key is used, all keys ' +
+      'Keys that all members share. They sign gossip, and encrypt and authenticate the streams between members. The first key is used, and all keys ' +
       'are accepted. To replace a key: add the new key last on all members, then move it to the front on all members, then remove the old key. ' +
       'Prefer the variable or `memberKeysFile`: other users of the machine can see flags.',
   },
@@ -280,52 +280,52 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: null,
     fallbackText: 'none',
     doc:
-      'File with the member keys, one per line, instead of `memberKeys`. It is read again every 2 s, so a mounted secret can change without a restart. ' +
-      'The file may be created later if its folder exists.',
+      'File with the member keys, one per line, instead of `memberKeys`. It is reloaded every 2 s, so a mounted secret can change without a restart. ' +
+      'The file may be created later if its directory exists.',
   },
   memberVerify: {
     type: { kind: 'choice', values: ['on', 'off'] },
     fallback: 'on',
-    doc: 'Reject members without a member key. `off` accepts them, while you introduce the first key or certificates in a running cluster. A member with a login but without member keys accepts members of other machines only with `off`.',
+    doc: 'Reject members without a member key. `off` accepts them, while you introduce the first key or certificates in a running cluster. A member with a login but without member keys accepts members on other machines only with `off`.',
   },
   memberCertificates: {
     type: FILE,
     fallback: null,
     fallbackText: 'none',
     doc:
-      'Folder with `tls.crt`, `tls.key` and `ca.crt`, for streams between members if your company requires certificates. They replace the proof by the ' +
-      'member keys there. The certificates need the DNS name `members.CLUSTER_ID`. The folder is read again every 2 s.',
+      'Directory with `tls.crt`, `tls.key` and `ca.crt`, for streams between members if your company requires certificates. They authenticate these streams ' +
+      'instead of the member keys. The certificates need the DNS name `members.CLUSTER_ID`. The directory is reloaded every 2 s.',
   },
   tlsCertFile: {
     type: FILE,
     fallback: null,
     fallbackText: 'none',
     doc:
-      'File with the certificate for clients in PEM, followed by intermediate certificates. It is read again every 2 s with the two files below. New ' +
+      'PEM file with the server certificate, followed by intermediate certificates. It is reloaded every 2 s with the two files below. New ' +
       'connections use a valid change; an invalid one is ignored and logged.',
   },
   tlsKeyFile: {
     type: FILE,
     fallback: null,
     fallbackText: 'none',
-    doc: 'File with the private key of `tlsCertFile` in PEM.',
+    doc: 'PEM file with the private key for `tlsCertFile`.',
   },
   tlsCaFile: {
     type: FILE,
     fallback: null,
     fallbackText: 'none',
-    doc: 'File with the CA certificates in PEM that issue the certificates of clients, for `tlsClients`.',
+    doc: 'PEM file with the CA certificates that issue client certificates, for `tlsClients`.',
   },
   tlsClients: {
     type: { kind: 'choice', values: ['none', 'optional', 'require'] },
     fallback: 'none',
-    doc: 'Whether clients may (`optional`) or must (`require`) have a certificate. Other certificates than those of `tlsCaFile` are refused.',
+    doc: 'Whether clients may (`optional`) or must (`require`) have a certificate. Certificates not issued by `tlsCaFile` are rejected.',
   },
   tls: {
     type: TLS_MODE,
     fallback: ({ tlsCertFile }) => (tlsCertFile === null ? 'off' : 'require'),
     fallbackText: 'require if `tlsCertFile` is given, else off',
-    doc: 'TLS on all ports for clients. `allow` accepts connections with and without TLS on the same port, for a migration. The admin port has no TLS.',
+    doc: 'TLS on all client ports. `allow` accepts connections with and without TLS on the same port, for a migration. The admin port has no TLS.',
   },
   httpTls: tlsOf('HTTP'),
   respTls: tlsOf('RESP'),
@@ -365,7 +365,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     },
     fallback: null,
     fallbackText: 'none',
-    doc: 'Label selector of the pods.',
+    doc: 'Label selector for the pods.',
   },
   kubernetesStatefulSet: {
     type: DNS_NAME,
@@ -381,7 +381,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     },
     fallback: null,
     fallbackText: 'none',
-    doc: 'A label with the value `true` that the client Services select. Members remove it from the pod of a dead member, and set it again when the member returns. Needs the permission to patch the pods.',
+    doc: "A label with the value `true` that the client Services select. Members remove it from a dead member's pod, and set it again when the member returns. Needs permission to patch the pods.",
   },
   kubernetesPrimaryLabel: {
     type: { kind: 'text', pattern: LABEL_NAME, rule: 'the name of a label, such as jackdaw/in-primary-service' },
@@ -409,7 +409,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'integer', unit: 'count', min: 0, max: 5, unlimited: 'all' },
     fallback: 1,
     doc:
-      'Number of replicas of each entry, in addition to the primary, so one less than `copies` of the chart. `all` keeps a copy on every member. When a member stops or crashes, its slots have one copy less for 20 s. If the member is not ' +
+      "Number of replicas of each entry, in addition to the primary, so one less than the chart's `copies`. `all` keeps a copy on every member. When a member stops or crashes, its slots have one fewer copy for 20 s. If the member is not " +
       'back by then, other members receive copies.',
     higher: 'more members can crash at the same time without data loss; each write needs more memory and traffic',
     lower: 'with 0, the entries of a crashed member are lost; a planned stop still transfers them first',
@@ -423,7 +423,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: 'none',
     doc:
       'Redis databases whose keys stay together on one primary and its replicas. Scripts may use keys there that they do not declare, and every ' +
-      'script, transaction and command is atomic. All members need the same value, so a change needs a stop of all members and empty data directories.',
+      'script, transaction and command is atomic. All members need the same value, so changing it requires stopping all members and emptying their data directories.',
   },
   partition: {
     type: { kind: 'choice', values: ['serve', 'refuse'] },
@@ -473,12 +473,12 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: FILE,
     fallback: null,
     fallbackText: 'none: memory only',
-    doc: 'Folder for the entries of this member, so that they survive a restart. Each member needs its own.',
+    doc: "Directory for this member's entries, so that they survive a restart. Each member needs its own.",
   },
   persistSync: {
     type: { kind: 'choice', values: ['always', 'everysec', 'no'] },
     fallback: 'everysec',
-    doc: 'When changes are synced to disk, as `appendfsync` of Redis. `everysec` can lose the last 2 s in a power cut. With `always`, an acknowledged write is on disk.',
+    doc: 'When changes are synced to disk, like `appendfsync` in Redis. `everysec` can lose the last 2 s in a power cut. With `always`, an acknowledged write is on disk.',
   },
   maxKeyBytes: {
     type: { kind: 'integer', unit: 'bytes', min: 1, max: 65_535 },
@@ -511,8 +511,8 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'integer', unit: 'count', min: 1, max: 1_000_000 },
     fallback: 10_000,
     doc:
-      'Maximum number of connections of each protocol server (HTTP, RESP, text, gRPC). Further connections receive an error and are closed, also if the memory for connections is used up. At the start, ' +
-      'the value is lowered to what the limit of open files allows: (limit - 256) / 4.',
+      'Maximum number of connections per protocol (HTTP, RESP, text, gRPC). Further connections receive an error and are closed. The same happens if connection memory runs out. At startup, ' +
+      'the value is capped by the open file limit: (limit - 256) / 4.',
     higher: 'more clients; each uses a file descriptor and 7 to 23 KiB of memory',
     lower: 'a flood of connections is rejected earlier',
   },
@@ -546,7 +546,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   idleTimeoutMs: {
     type: { kind: 'integer', unit: 'ms', min: 0, max: 86_400_000 },
     fallback: 0,
-    doc: 'Close client connections that were idle for this long. Subscribers and blocked clients stay connected. 0 disables the limit, except for HTTP (620 s).',
+    doc: 'Close client connections that have been idle for this long. Subscribers and blocked clients stay connected. 0 disables the limit, except for HTTP (620 s).',
     higher: 'clients that rarely send requests keep their connections',
     lower: 'connections of vanished clients are closed earlier',
   },
@@ -561,7 +561,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'integer', unit: 'ms', min: 0, max: 86_400_000 },
     fallback: 0,
     doc:
-      'How old the data of a read may be, in all protocols. A replica that is not older answers, so fewer reads are forwarded. A connection still ' +
+      'Maximum staleness of a read, in all protocols. A replica that is fresh enough answers, so fewer reads are forwarded. A connection still ' +
       'reads its own writes, and a request can set another limit. With 0, the primary answers every read.',
     higher: 'replicas keep serving reads while their stream stalls; the data may be this old',
     lower: 'fresher data; below about 100 ms, most reads are forwarded to the primary',
@@ -577,7 +577,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'text', pattern: /^[KEAg$lshzxetdn]*$/, rule: 'some of the letters KEAg$lshzxen' },
     fallback: '',
     fallbackText: 'none',
-    doc: 'Changes of keys that Redis clients can subscribe to, with the flags of Redis: `KEA` for all, `Ex` for expired keys.',
+    doc: 'Keyspace events that Redis clients can subscribe to, with the same flags as Redis: `KEA` for all, `Ex` for expired keys.',
   },
   drainMs: {
     type: { kind: 'integer', unit: 'ms', min: 0, max: 300_000 },
@@ -596,12 +596,12 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     },
     fallback: null,
     fallbackText: 'none',
-    doc: 'Address to which a stopping member sends Redis clients that ask for one, usually that of the Service. All clients must reach it. Read docs/guides/applications.md first if they use node-redis.',
+    doc: 'Address to which a stopping member sends Redis clients that ask for one, usually the Service address. All clients must reach it. Unsafe with node-redis: see docs/start/clients.md.',
   },
   stopTimeoutMs: {
     type: { kind: 'integer', unit: 'ms', min: 1, max: 3_600_000 },
     fallback: 35_000,
-    doc: 'Time limit for a stop after SIGTERM and any wait for absent pods. Must be at least `drainMs` + 6000 and below the grace period of the pod.',
+    doc: "Shutdown timeout after SIGTERM and any wait for absent pods. Must be at least `drainMs` + 6000 and below the pod's grace period.",
     higher: 'large caches have time to transfer their slots',
     lower: 'a blocked stop ends earlier; entries that were not transferred by then can be lost',
   },
@@ -609,13 +609,13 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: FILE,
     fallback: null,
     fallbackText: 'none',
-    doc: 'File with the users and their permissions, in the syntax of Redis ACL files. It is read again every 2 s. All members need the same file.',
+    doc: 'File with the users and their permissions, in Redis ACL file syntax. It is reloaded every 2 s. All members need the same file.',
   },
   passwordFile: {
     type: FILE,
     fallback: null,
     fallbackText: 'none',
-    doc: 'File with the password of the user `default`, instead of `aclFile`. Each line that is not empty is a valid password, so the file can hold a new and an old one. It is read again every 2 s.',
+    doc: 'File with the password of the `default` user, instead of `aclFile`. Each non-empty line is a valid password, so the file can hold a new and an old one. It is reloaded every 2 s.',
   },
   password: {
     type: { kind: 'password' },
@@ -627,7 +627,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'choice', values: ['on', 'off'] },
     fallback: 'on',
     doc:
-      'Serve only clients on this machine while no password is set. Web pages of other sites are refused, too. The container image turns it off, ' +
+      'Serve only clients on this machine while no password is set. Cross-site browser requests are refused too. The container image turns it off, ' +
       'because all clients of a container come from other machines.',
   },
   allowedHosts: {
@@ -638,7 +638,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     },
     fallback: '',
     fallbackText: 'none',
-    doc: 'Host names under which browsers are served while no login is required, against DNS rebinding. IP addresses and `localhost` are always allowed. With Kubernetes discovery, so is the Service that has the name of the StatefulSet.',
+    doc: 'Host names that browsers may use while no login is required. This prevents DNS rebinding. IP addresses and `localhost` are always allowed. With Kubernetes discovery, so is the Service that has the name of the StatefulSet.',
   },
   logLevel: {
     type: { kind: 'choice', values: ['debug', 'info', 'warn', 'error', 'silent'] },
@@ -655,7 +655,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   debugCommands: {
     type: { kind: 'choice', values: ['off', 'on'] },
     fallback: 'off',
-    doc: 'Allow the Redis command `DEBUG` (`SLEEP`, `ERROR`, `PROTOCOL`), for tests of clients.',
+    doc: 'Allow the `DEBUG` command (`SLEEP`, `ERROR`, `PROTOCOL`), for testing clients.',
   },
 }
 

@@ -221,7 +221,7 @@ function readFlags(argv: readonly string[]): ReadonlyMap<string, string> {
 function unknownFlag(flag: string): ConfigError {
   const advice = adviceForSetting(flag.slice('--'.length))
   if (advice !== null)
-    return new ConfigError(`${flag} is a setting of Redis: ${advice}. ${REDIS_SETTINGS_PAGE} has all of them`)
+    return new ConfigError(`${flag} is a Redis setting: ${advice}. ${REDIS_SETTINGS_PAGE} lists them all`)
   const longer = OPTION_NAMES.map(flagOf).filter((known) => known.startsWith(`${flag}-`))
   const hint = longer.length === 1 ? `did you mean ${longer[0]}?` : '--help lists the options'
   return new ConfigError(`unknown option ${flag}; ${hint}`)

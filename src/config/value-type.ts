@@ -132,7 +132,7 @@ export function describe(type: ValueType): string {
     case 'keys':
       return `a comma-separated list of at most ${MAX_KEYS} keys of ${MIN_SECRET_BYTES} to ${MAX_SECRET_BYTES} bytes in base64`
     case 'password':
-      return 'a password of at most 512 characters without white space'
+      return 'a password of at most 512 characters without whitespace'
   }
 }
 

@@ -68,18 +68,18 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
   }
   if (maxClients === clientsLimit(machine) && (!isLoopback(options.host) || maxClients < LEAST_LOCAL_CLIENTS)) {
     advice.push(
-      `maxClients is ${maxClients}: the limit of open files, which is ${openFilesLimit}, allows no more (ulimit -n)`,
+      `maxClients is ${maxClients}: the open file limit, which is ${openFilesLimit}, allows no more (ulimit -n)`,
     )
   }
   const lacksKeys = options.memberKeys === null && options.memberKeysFile === null
   if (!isLoopback(options.host) && (options.memberVerify === 'off' || (lacksKeys && !needsLogin(options)))) {
     advice.push(
-      `ports ${options.gossipPort} and ${options.peerPort} accept every member: anybody who reaches them can read and change all keys. Start all members with the same ${envOf('memberKeys')}, which "openssl rand -base64 32" creates, and with memberVerify=on`,
+      `ports ${options.gossipPort} and ${options.peerPort} accept every member: anyone who can reach them can read and change all keys. Start all members with the same ${envOf('memberKeys')}, which "openssl rand -base64 32" creates, and with memberVerify=on`,
     )
   }
   if (!isLoopback(options.host) && isOpen(options)) {
     advice.push(
-      'no password is set and protected mode is off: anybody who reaches the ports for clients can read and change all keys. docs/guides/users.md says how to create users',
+      'no password is set and protected mode is off: anyone who can reach the client ports can read and change all keys. docs/guides/users.md says how to create users',
     )
   }
   if (isLoopback(options.advertiseHost) && expectsOtherMachines(options)) {
@@ -115,7 +115,7 @@ function variablesOfRedis(options: Options, env: Environment): string[] {
   return Object.keys(env).flatMap((name) => {
     const [, kind] = /^(?:REDIS|VALKEY)_(PASSWORD|PASSWORD_FILE|ARGS|EXTRA_FLAGS)$/.exec(name) ?? []
     if (kind === undefined || env[name] === '') return []
-    if (!kind.startsWith('PASSWORD')) return `${name} is ignored: ${REDIS_SETTINGS_PAGE} has the options of Jackdaw`
+    if (!kind.startsWith('PASSWORD')) return `${name} is ignored: ${REDIS_SETTINGS_PAGE} lists the Jackdaw options`
     if (hasPasswords(options)) return []
     return `${name} is ignored, so clients need no password: set ${ENVIRONMENT_PREFIX}${kind}`
   })

@@ -21,7 +21,7 @@ import { type MemberCertificate, StreamSecurity } from '../transport/stream-secu
 import { KeyRotation, SPREAD_MS } from './key-rotation.ts'
 
 const NO_KEYS =
-  'there is no member key, so anybody who reaches the ports for members can read and change all keys. On Kubernetes, create one: ' +
+  'there is no member key, so anyone who can reach the member ports can read and change all keys. On Kubernetes, create one: ' +
   'kubectl create secret generic jackdaw-members --from-literal=keys="$(openssl rand -base64 32)"'
 
 /** Whether gossip and streams without a key are rejected. */
@@ -50,7 +50,7 @@ export function hostForMembers(options: Options, hasKeys: boolean): string {
   if (isLoopback(advertiseHost)) return advertiseHost
   if (discovery === 'none') return '127.0.0.1'
   throw new Error(
-    'clients need a login, but there is no member key, so anybody could join the cluster and read all keys. Start all members with the same ' +
+    'clients need a login, but there is no member key, so anyone could join the cluster and read all keys. Start all members with the same ' +
       'JACKDAW_MEMBER_KEYS, which "openssl rand -base64 32" creates, or accept the risk with --member-verify=off',
   )
 }

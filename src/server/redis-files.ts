@@ -11,11 +11,11 @@ export async function warnOfRedisFiles(folder: string, logger: Logger): Promise<
   for (const name of await readdir(folder)) {
     const file = join(folder, name)
     if (name.endsWith('.rdb'))
-      logger.warn({ file }, `a dump of Redis is not loaded: run "jackdaw import ${file}", and then remove the file`)
+      logger.warn({ file }, `a Redis dump is not loaded: run "jackdaw import ${file}", and then remove the file`)
     else if (name === 'appendonlydir' || name.endsWith('.aof'))
       logger.warn(
         { file },
-        'a log of Redis is not loaded: let Redis write a dump.rdb with SAVE, and run "jackdaw import" with it',
+        'a Redis AOF is not loaded: let Redis write a dump.rdb with SAVE, and run "jackdaw import" with it',
       )
   }
 }

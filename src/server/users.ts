@@ -74,6 +74,6 @@ function serviceHosts({ discovery, kubernetesStatefulSet, kubernetesNamespace }:
 function defaultUserWith(text: string): string {
   const passwords = passwordsIn(text)
   if (passwords.length === 0 || passwords.some((password) => /\s/.test(password)))
-    throw new RangeError('the password is empty or contains white space')
+    throw new RangeError('the password is empty or contains whitespace')
   return `user default on ${passwords.map((password) => `>${password}`).join(' ')} ~* &* +@all`
 }

@@ -593,11 +593,11 @@ test('connecting to the port for cluster clients is an error with an explanation
     server.info = 'redis_mode:cluster\r\njackdaw_version:1\r\n'
     const error = (await errorOf(client.get('k'))) as ServerError
     assert.equal([error.code, error.replyCode], ['REFUSED', 'MOVED'])
-    assert.match(error.message, `${server.address} is the port for clients of Redis Cluster`)
+    assert.match(error.message, `${server.address} is the Redis Cluster port`)
   }))
 
 for (const field of ['redis_mode', 'server_mode']) {
-  test(`a node of a cluster of Redis or Valkey is refused, because it has only some keys: ${field}`, () =>
+  test(`a Redis or Valkey cluster node is refused, because it has only some keys: ${field}`, () =>
     scene(async ({ client, server }) => {
       server.info = `${field}:cluster\r\n`
       assert.is(((await errorOf(client.get('k'))) as ServerError).replyCode, 'CLUSTER')

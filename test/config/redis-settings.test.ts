@@ -24,7 +24,7 @@ test('each setting as a flag stops the start with its advice, which names only f
   for (const { names, advice } of REDIS_SETTINGS) {
     for (const name of names.map((each) => each.replace('*', 'x')))
       for (const argv of [[`--${name}`, 'secret'], [`--${name}=secret`]]) {
-        assert.match(told(argv), `--${name} is a setting of Redis: ${advice}`)
+        assert.match(told(argv), `--${name} is a Redis setting: ${advice}`)
         assert.not.match(told(argv), 'secret')
       }
     for (const flag of advice.match(/--[a-z-]+/g) ?? []) assert.ok(flags.includes(flag), flag)
@@ -44,7 +44,7 @@ test('a password for Redis is ignored with a warning, unless Jackdaw has one too
     }
     assert.match(
       told([], { [`${server}_EXTRA_FLAGS`]: '--requirepass secret' }),
-      /^\w+ is ignored: docs\S+ has the options of Jackdaw$/,
+      /^\w+ is ignored: docs\S+ lists the Jackdaw options$/,
     )
   }
 })

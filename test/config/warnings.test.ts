@@ -41,7 +41,7 @@ test('a low CPU limit is a warning', () => {
 
 test('a limit of open files that reduces maxClients is a warning', () => {
   assert.equal(advice({ openFilesLimit: 300 }), [
-    'maxClients is 11: the limit of open files, which is 300, allows no more (ulimit -n)',
+    'maxClients is 11: the open file limit, which is 300, allows no more (ulimit -n)',
   ])
   assert.equal(advice({ openFilesLimit: 1_048_576 }), [])
   assert.equal(advice({ openFilesLimit: 20_000 }), [])

@@ -119,7 +119,7 @@ test('an edited value keeps its type, tags and TTL, and does not replace a newer
   await call(http, '/set', { body: '{"cart:1":"newer"}' })
   await edit('{"items":[4]}')
   await browser.until('document.querySelector("[role=alert]") !== null')
-  assert.match((await browser.texts('[role=alert]')).join(), 'somebody else has changed this key')
+  assert.match((await browser.texts('[role=alert]')).join(), 'someone else has changed this key')
   assert.is((await call(http, '/get/cart:1')).text, '"newer"')
   browser.complaints.length = 0
 })

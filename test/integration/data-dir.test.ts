@@ -39,7 +39,7 @@ async function errorOfStart(folder: string, before: string = ':'): Promise<strin
 test('the log names the user, the directory and what to do', async () => {
   assert.match(
     await errorOfStart('/dev/null/data'),
-    /^user \d+ cannot use the data directory \/dev\/null\/data: ENOTDIR.* set JACKDAW_DATA_DIR to nothing/,
+    /^user \d+ cannot use the data directory \/dev\/null\/data: ENOTDIR.* set JACKDAW_DATA_DIR to an empty string/,
   )
 })
 

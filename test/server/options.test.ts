@@ -198,7 +198,7 @@ test('a data directory takes snapshots, and serves no other cluster, member or s
     '--max-absence-ms=0',
   ]
   const member = await servers.ready(flags)
-  assert.match(member.log.join(), 'a dump of Redis is not loaded')
+  assert.match(member.log.join(), 'a Redis dump is not loaded')
   assert.match(await servers.finish(member.ask('BGSAVE')), /^\+Background/)
   await servers.until(async () => (await member.metric('disk_snapshots_total')) > 0)
   assert.match(await member.ask('INFO persistence'), /aof_enabled:1 .*aof_base_size:[1-9]/)

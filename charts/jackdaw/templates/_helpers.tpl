@@ -49,7 +49,7 @@ endpoints when service.removeDeadPods is switched on.
 {{- end -}}
 
 {{/*
-Keeps the ports for members out of the sidecars of Istio and Linkerd. A sidecar accepts connections
+Keeps the member ports out of the sidecars of Istio and Linkerd. A sidecar accepts connections
 for a process that has ended, which hides a crash. Linkerd must not wait to detect the protocol of
 the other ports without HTTP.
 */}}

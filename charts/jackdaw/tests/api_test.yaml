@@ -9,13 +9,13 @@ tests:
       name: 1cache
     asserts:
       - failedTemplate:
-          errorMessage: 'the release name is 1cache, which results in the object name 1cache-jackdaw, but the name of a Service must have only lower-case letters, digits and hyphens, and begin with a letter: choose another release name or alias, or set fullnameOverride'
+          errorMessage: 'the release name is 1cache, which results in the object name 1cache-jackdaw, but a Service name must contain only lower-case letters, digits and hyphens, and begin with a letter: choose another release name or alias, or set fullnameOverride'
   - it: rejects the release name my.cache
     release:
       name: my.cache
     asserts:
       - failedTemplate:
-          errorMessage: 'the release name is my.cache, which results in the object name my.cache-jackdaw, but the name of a Service must have only lower-case letters, digits and hyphens, and begin with a letter: choose another release name or alias, or set fullnameOverride'
+          errorMessage: 'the release name is my.cache, which results in the object name my.cache-jackdaw, but a Service name must contain only lower-case letters, digits and hyphens, and begin with a letter: choose another release name or alias, or set fullnameOverride'
   - it: accepts such a release with fullnameOverride
     release:
       name: my.cache

@@ -30,13 +30,13 @@ tests:
       httpRoute.enabled: true
     asserts:
       - failedTemplate:
-          errorMessage: 'httpRoute.enabled is true, but httpRoute.parentRefs is empty: set the Gateway of the route'
+          errorMessage: 'httpRoute.enabled is true, but httpRoute.parentRefs is empty: set the parent Gateway'
   - it: rejects a GRPCRoute without a Gateway
     set:
       grpcRoute.enabled: true
     asserts:
       - failedTemplate:
-          errorMessage: 'grpcRoute.enabled is true, but grpcRoute.parentRefs is empty: set the Gateway of the route'
+          errorMessage: 'grpcRoute.enabled is true, but grpcRoute.parentRefs is empty: set the parent Gateway'
   - it: rejects the same host name for HTTP and gRPC
     set:
       ingress.enabled: true

@@ -12,13 +12,13 @@ tests:
     set:
       ingress.enabled: true
     asserts:
-      - matchRegexRaw: { pattern: 'WARNING: The cache is published \(ingress.enabled\) and has no password' }
+      - matchRegexRaw: { pattern: 'WARNING: The cache is exposed \(ingress.enabled\) and has no password' }
       - matchRegexRaw: { pattern: 'HTTP   all host names, because ingress.host is empty\. A second release' }
   - it: warns about a load balancer without a password
     set:
       service.type: LoadBalancer
     asserts:
-      - matchRegexRaw: { pattern: 'WARNING: The cache is published \(service.type\)' }
+      - matchRegexRaw: { pattern: 'WARNING: The cache is exposed \(service.type\)' }
   - it: shows the hosts of the Ingress, and how to read the password
     set:
       auth.enabled: true
@@ -39,7 +39,7 @@ tests:
       autoscaling.enabled: true
     asserts:
       - matchRegexRaw: { pattern: 'more pods will hardly serve more requests' }
-      - notMatchRegexRaw: { pattern: 'adds pods from' }
+      - notMatchRegexRaw: { pattern: 'adds pods above' }
   - it: does not say so if every pod answers all reads
     values: [../ci/read-heavy-values.yaml]
     set:
@@ -52,7 +52,7 @@ tests:
       options.unshardedDatabases: all
     asserts:
       - matchRegexRaw: { pattern: 'More pods will not serve more' }
-      - matchRegexRaw: { pattern: 'adds pods from 175m of CPU on' }
+      - matchRegexRaw: { pattern: 'adds pods above 175m of CPU' }
   - it: warns if there are fewer pods than copies
     set:
       replicaCount: 1
@@ -100,7 +100,7 @@ tests:
       rbac.create: false
       serviceAccount.name: ours
     asserts:
-      - matchRegexRaw: { pattern: 'the service account ours the permissions get, list and watch' }
+      - matchRegexRaw: { pattern: 'the service account ours permission to get, list and watch' }
   - it: warns while members without a key are accepted
     set: { members.verify: "off" }
     asserts:

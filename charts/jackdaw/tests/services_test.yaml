@@ -21,7 +21,7 @@ tests:
             - { name: text, port: 31337, targetPort: text, appProtocol: tcp }
       - notExists:
           path: spec.publishNotReadyAddresses
-  - it: tells a mesh that the ports for members are plain TCP
+  - it: tells a mesh that the member ports are plain TCP
     template: templates/service-headless.yaml
     asserts:
       - equal: { path: 'spec.ports[?(@.name=="gossip")].appProtocol', value: tcp }

@@ -329,7 +329,7 @@ tests:
     asserts:
       - notExists:
           path: spec.template.metadata.annotations["prometheus.io/scrape"]
-  - it: keeps the ports for members out of Istio and Linkerd, unless podAnnotations say otherwise
+  - it: keeps the member ports out of Istio and Linkerd, unless podAnnotations say otherwise
     set:
       podAnnotations: { config.linkerd.io/skip-outbound-ports: "443,7946,7947" }
     asserts:

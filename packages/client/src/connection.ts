@@ -184,13 +184,9 @@ export class Connection {
     if ((server['redis_mode'] ?? server['server_mode']) !== 'cluster') return
     const { text } = this.address
     if ('jackdaw_version' in server)
-      throw new ServerError(
-        `MOVED ${text} is the port for clients of Redis Cluster; this client needs the plain one, 6379 by default`,
-      )
+      throw new ServerError(`MOVED ${text} is the Redis Cluster port; this client needs the plain one, 6379 by default`)
     if (!this.#settings.clusterNode)
-      throw new ServerError(
-        `CLUSTER ${text} is a node of a cluster of Redis or Valkey, which only \`jackdaw export\` supports`,
-      )
+      throw new ServerError(`CLUSTER ${text} is a Redis or Valkey cluster node, which only \`jackdaw export\` supports`)
   }
 
   send(request: Request): void {

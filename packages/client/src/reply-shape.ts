@@ -54,5 +54,5 @@ export function pageOf(reply: Reply): { readonly cursor: string; readonly items:
 }
 
 function unexpected(what: string): ProtocolError {
-  return new ProtocolError(`unexpected reply of the server, expected ${what}`)
+  return new ProtocolError(`unexpected reply from the server, expected ${what}`)
 }

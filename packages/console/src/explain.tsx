@@ -36,7 +36,7 @@ const ADVICE: Readonly<Record<MissReason, string>> = {
   expired: 'Clients read keys after their time to live.',
   deleted: 'Clients read keys that a client has deleted.',
   invalidated: 'Clients read keys that were invalidated. Smaller groups remove fewer keys.',
-  flushed: 'Clients read keys of a database that was flushed.',
+  flushed: 'Clients read keys in a database that was flushed.',
   lost: 'A member has failed, and no complete copy of its keys was left.',
   conflict: 'The cache is filling again after a partition or a pause. A deposed primary had written these keys.',
   unknown: 'These keys were never written, or were removed long ago. Top lists the most frequent misses.',

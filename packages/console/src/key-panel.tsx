@@ -99,7 +99,7 @@ export function KeyPanel({ database, name, numbers, mayWrite, onBack, onDeleted 
       const { status, message: reason } = error as ApiError
       setMessage(
         status === 412
-          ? 'Not changed: somebody else has changed this key since you opened it.'
+          ? 'Not changed: someone else has changed this key since you opened it.'
           : `Not changed: ${reason}`,
       )
     }

@@ -86,7 +86,7 @@ async function reportFunctions(client: JackdawClient, onLoss: OnLoss): Promise<v
   // that this user may not list them.
   const [libraries] = await client.pipeline([['FUNCTION', 'LIST']], { idempotent: true })
   for (const library of Array.isArray(libraries) ? libraries : [])
-    onLoss({ reason: `the library of functions ${(library as Reply[])[1]} is not exported` })
+    onLoss({ reason: `the function library ${(library as Reply[])[1]} is not exported` })
 }
 
 async function sourcesOf(client: JackdawClient, openClient: OpenClient): Promise<Source[]> {

@@ -76,7 +76,7 @@ export function isRdb(start: Buffer): boolean {
 
 /** Describes the type of a dumped value that Jackdaw cannot store, for an error message. */
 export function typeNameOf(dumped: Buffer): string {
-  return dumped[0] === MODULE ? 'a value of a module' : `a value of the unknown type ${dumped[0]}`
+  return dumped[0] === MODULE ? 'a module value' : `a value of unknown type ${dumped[0]}`
 }
 
 /** Yields the entries of an RDB file. Throws `UsageError` if the file is damaged or incomplete. */
@@ -144,7 +144,7 @@ class RdbFile {
     }
     const rest = (await this.#input.upTo(END_MARK_BYTES + 1)).toString('latin1')
     if (rest !== '' && !(rest.length === END_MARK_BYTES && /^[\da-f]+$/.test(rest)))
-      throw new MalformedError('more data follow after its end, which were not stored')
+      throw new MalformedError('there is more data after its end, which was not stored')
   }
 
   async #skipOperation(operation: number): Promise<void> {
@@ -168,7 +168,7 @@ class RdbFile {
   async #skipFunctions(): Promise<void> {
     const code = readString(new ByteReader(await this.#value(STRING)), () => {})
     const name = /name=(\w+)/.exec(code.toString('latin1', 0, 1024))?.[1] ?? 'without a name'
-    this.#onLoss({ reason: `the library of functions ${name} is not imported` })
+    this.#onLoss({ reason: `the function library ${name} is not imported` })
   }
 
   /** Reads one value of the given RDB type, and returns its bytes without decoding them. */

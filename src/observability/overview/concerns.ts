@@ -29,10 +29,10 @@ export interface ConcernInput {
 
 /** Memory counts as full a little below its limit, because the next value does not fit. */
 const FULL_SHARE = 0.995
-const MEMORY_CURE = 'Raise the memory limit of the members, or delete keys. Top shows the memory by prefix.'
+const MEMORY_CURE = 'Raise the memory limit for all members, or delete keys. Top shows the memory by prefix.'
 
 const REFUSALS: Readonly<Record<WriteRefusalCause, readonly [reason: string, text: string]>> = {
-  memory: ['the memory is full', `Keys may not be evicted. Reads and deletions work. ${MEMORY_CURE}`],
+  memory: ['the memory is full', `Keys cannot be evicted. Reads and deletions work. ${MEMORY_CURE}`],
   volume: [
     'a volume is full or failing',
     'Reads work. Expand or repair the volume. Writes then work again without a restart.',
@@ -52,7 +52,7 @@ export function concernsOf({ members, refusedWrites, overloaded, nodeRisks, wait
 
   const memory = fullest(members, ({ protectedShare }) => protectedShare)
   if (memory !== undefined) {
-    const text = `Keys may not be evicted, so writes are refused at 100 %. ${MEMORY_CURE}`
+    const text = `Keys cannot be evicted, so writes are refused at 100 %. ${MEMORY_CURE}`
     add(
       memory.share < FULL_SHARE ? 'warn' : 'bad',
       `The usable memory of ${memory.names} is ${percent(memory.share)} full.`,

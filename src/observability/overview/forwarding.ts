@@ -46,5 +46,5 @@ function adviceOf({ maxStaleMs, replicas, members, isSharded, primaryService }: 
   if (maxStaleMs === 0) return 'If reads may be a moment old, set maxStaleMs, so that replicas answer them.'
   if (replicas + 1 < members)
     return 'If all keys fit into each member, keep a copy on each: replicas=all, or copies=all in the chart.'
-  return 'Writes need the primary. The client for Node.js and clients for Redis Cluster send them there directly.'
+  return 'Writes need the primary. The Node.js client and Redis Cluster clients send them there directly.'
 }

@@ -8,7 +8,7 @@ import type { Level, ShownMember, Verdict } from './overview-types.ts'
 export type Summary = Pick<Verdict, 'level' | 'title' | 'text' | 'update'>
 
 export const TAKEOVER_TEXT =
-  'An absent member may have the latest writes. Start it, or give these writes up with CLUSTER FAILOVER TAKEOVER.'
+  'An absent member may have the latest writes. Start it, or discard these writes with CLUSTER FAILOVER TAKEOVER.'
 
 const STATES = {
   down: 'is down',

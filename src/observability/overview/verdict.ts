@@ -137,7 +137,7 @@ function stalledSummary(stalled: readonly string[]): Summary {
   return {
     level: 'bad',
     title: `No data gets through to ${listOf(stalled)}.`,
-    text: 'Probes are answered, but large packets are lost. Probably the MTU of the network is wrong.',
+    text: 'Probes are answered, but large packets are lost. The network MTU is probably wrong.',
     update: { mayStart: false, title: 'Do not start', reason: 'the network loses large packets' },
   }
 }

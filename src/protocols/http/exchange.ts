@@ -48,10 +48,10 @@ const CHALLENGE = 'Basic realm="Jackdaw", charset="UTF-8"'
  */
 const RETRY_AFTER_S = 1
 const UNKNOWN_HOST =
-  'without a login, browsers are served only under an IP address, localhost and the names of the option allowedHosts: add this host name to it, or set a password'
+  'without a login, browsers are served only under an IP address, localhost and the names in the allowedHosts option: add this host name to it, or set a password'
 const PUBLIC_NAME =
   'protected mode: without a password, this member is not served under a public name. Use localhost or an IP address, ' +
-  'set a password (--password-file or --acl-file), or let everybody in with --protected-mode=off'
+  'set a password (--password-file or --acl-file), or allow all clients with --protected-mode=off'
 
 /** The fields of a route that an `Exchange` needs to check a request and call its handler. */
 export interface ServedRoute extends CheckedRoute {

@@ -166,5 +166,5 @@ function usageOf(word: Known): string {
   const { arguments: shape } = COMMANDS[word]
   if (shape === 'none') return `${word} takes no arguments`
   if (shape === 'login') return `${word} takes a password, or a user, one space and a password`
-  return shape === 'key' ? `${word} takes one key without white space` : `${word} takes a key, one space and a value`
+  return shape === 'key' ? `${word} takes one key without whitespace` : `${word} takes a key, one space and a value`
 }

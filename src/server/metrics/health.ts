@@ -23,7 +23,7 @@ export function registerHealthMetrics(metrics: Metrics, read: HealthSources): vo
   )
   metrics.gauge(
     'jackdaw_memory_protected_ratio',
-    'Share of the usable memory that holds entries that may not be evicted. At 1, writes are refused.',
+    'Share of usable memory that holds non-evictable entries. At 1, writes are refused.',
     read.protectedShare,
   )
   metrics.counter(

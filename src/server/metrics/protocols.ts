@@ -194,7 +194,7 @@ export function registerProtocolMetrics(
 
   counter(
     'resp_commands_total',
-    'Redis commands executed, also those sent over HTTP.',
+    'Redis commands executed, including those sent over HTTP.',
     () => byLabel('command', read().resp.commandsTotal),
     ['command'],
   )

@@ -13,7 +13,7 @@ const ROLL_SECONDS = 240
 const MAX_FORWARDED_SHARE = 0.2
 
 export const rolledWithReplicaReads: Scenario = {
-  name: 'a rolling update of the profile read-heavy fails no request, and few reads are forwarded',
+  name: 'a rolling update of the read-heavy profile fails no request, and few reads are forwarded',
   timeoutMs: 600_000,
   long: true,
   async run(context) {
@@ -31,7 +31,7 @@ export const rolledWithReplicaReads: Scenario = {
 }
 
 export const rolledAsStore: Scenario = {
-  name: 'a rolling update of the profile store fails no write, and an upgrade to a cache is refused',
+  name: 'a rolling update of the store profile fails no write, and an upgrade to a cache is refused',
   timeoutMs: 600_000,
   long: true,
   leftOut: withoutVolumes,

@@ -200,7 +200,7 @@ withRedis('a transfer names what the other server cannot have, and stores the re
     ])
     const losses: string[] = []
     const lines = await redis.lines(losses)
-    assert.equal(losses, ['the library of functions f is not exported'])
+    assert.equal(losses, ['the function library f is not exported'])
     assert.equal(await redis.load(lines), [3, []])
     const [stored, refused] = await jackdaw.load(`{"key":"far","value":"","database":16}\n${lines}`)
     assert.equal([stored, refused.length], [3, 1])

@@ -80,7 +80,7 @@ withRedis('a dump.rdb has the same entries as the server that wrote it', async (
     ])
     const file = await redis.dump()
     const keys = 2 * (VALUES.length - 2) + 1
-    assert.equal(await imported.load(file, Date.now() + 1), [keys, ['the library of functions f is not imported']])
+    assert.equal(await imported.load(file, Date.now() + 1), [keys, ['the function library f is not imported']])
     await copied.load(await redis.lines())
     assert.equal(contentOf(await imported.lines()), contentOf(await copied.lines()))
     const ttlMs = await imported.client(9).ttl('long list')
@@ -96,7 +96,7 @@ withRedis('a dump.rdb has the same entries as the server that wrote it', async (
     damaged[file.indexOf('text')] = 0
     assert.match(String(await read(damaged)), 'its checksum is wrong')
     for (const rest of ['*1', mark.slice(1), `${mark}0`])
-      assert.match(String(await read(Buffer.concat([file, Buffer.from(rest)]))), 'more data follow after its end')
+      assert.match(String(await read(Buffer.concat([file, Buffer.from(rest)]))), 'there is more data after its end')
   } finally {
     for (const peer of [redis, copied, imported]) await peer.close()
   }
@@ -149,7 +149,7 @@ test('types that Jackdaw does not have are skipped and named', async () => {
   const module = fileOf('REDIS0011', '07810102030405060708020505017804000000000000000000')
   const [entry, ...others] = (await read(module)) as DumpEntry[]
   assert.equal([entry?.key.toString(), others], ['k', []])
-  assert.is(typeNameOf(entry?.value as Buffer), 'a value of a module')
+  assert.is(typeNameOf(entry?.value as Buffer), 'a module value')
   assert.match(
     String(await read(fileOf('REDIS0099', '63'))),
     'the RDB file has version 99 and a part of the unknown type 99',

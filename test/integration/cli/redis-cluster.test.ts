@@ -32,7 +32,7 @@ skipIf(missing('redis-server'), test)('an export has the keys of all shards, and
 
     const imported = await jackdaw(['import'], { addresses, input: exported.stdout })
     assert.is(imported.code, 3)
-    assert.match(imported.stderr, 'is a node of a cluster of Redis or Valkey')
+    assert.match(imported.stderr, 'is a Redis or Valkey cluster node')
 
     await a.command(['CLUSTER', 'SETSLOT', 0, 'MIGRATING', String(await b.command(['CLUSTER', 'MYID']))])
     const moving = await jackdaw(['export'], { addresses })

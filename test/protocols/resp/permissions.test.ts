@@ -66,7 +66,7 @@ test('TOP shows keys, so it is only for users who may read all of them', async (
     access: accessWith('user default on nopass ~a* +top\nuser ops on >secret %R~* +top'),
   })
   const one = await client()
-  await one.ask('TOP', '-NOPERM TOP needs the permission to read all keys\r\n')
+  await one.ask('TOP', '-NOPERM TOP needs permission to read all keys\r\n')
   await one.ask('AUTH ops secret', '+OK\r\n')
   await one.ask('TOP', '$2\r\n{}\r\n')
 })
@@ -225,7 +225,7 @@ test('users cannot be changed by a command', async () => {
   const one = await client()
   const refused = '-ERR the users of all members are in the ACL file (option aclFile): change it there\r\n'
   await one.ask('ACL SETUSER a on\nACL DELUSER a\nACL SAVE', refused + refused + refused)
-  await one.ask('ACL LOAD', '-ERR there is no ACL file: set the option aclFile\r\n')
+  await one.ask('ACL LOAD', '-ERR there is no ACL file: set the aclFile option\r\n')
 })
 
 test.run()

@@ -286,7 +286,7 @@ test('commands that only Redis has get an error that says so', async () => {
   for (const [command, feature] of [
     ['geoadd', 'geo commands'],
     ['FCALL', 'functions'],
-    ['HEXPIRE', 'expiring fields of hashes'],
+    ['HEXPIRE', 'hash field expiration'],
     ['JSON.GET', 'modules'],
     ['MIGRATE', 'this command'],
   ])

@@ -15,7 +15,7 @@ import { withServer } from './running.ts'
 const test = suite('text server')
 
 const UNKNOWN = 'ERROR: Unknown command. Use GET, SET, DELETE, KEYS, FLUSH, PING, AUTH or EXIT'
-const USAGE_GET = 'ERROR: GET takes one key without white space'
+const USAGE_GET = 'ERROR: GET takes one key without whitespace'
 const USAGE_SET = 'ERROR: SET takes a key, one space and a value'
 
 /** Commands and responses, beginning with an empty cache. */
@@ -40,7 +40,7 @@ const CONVERSATION: readonly (readonly [line: string, answer: string])[] = [
   ['SET ', USAGE_SET],
   ['GET', USAGE_GET],
   ['GET a b', USAGE_GET],
-  ['DELETE', 'ERROR: DELETE takes one key without white space'],
+  ['DELETE', 'ERROR: DELETE takes one key without whitespace'],
   ['SET m one\\ntwo\\rthree', 'OK'],
   ['GET m', 'one\\ntwo\\rthree'],
   ['SET m C:\\temp', 'OK'],

@@ -69,7 +69,7 @@ export const DUMP_COMMANDS: readonly CommandRow[] = [
     flags: ['readonly'],
     keys: reads(ONE_KEY),
     group: 'generic',
-    summary: 'Returns a value of any type in the format of Redis, for RESTORE.',
+    summary: 'Returns a value of any type in the Redis serialization format, for RESTORE.',
     since: '2.6.0',
     complexity: 'O(N) with the size of the value.',
     syntax: 'key',
@@ -93,7 +93,7 @@ export const DUMP_COMMANDS: readonly CommandRow[] = [
     group: 'generic',
     categories: ['dangerous'],
     summary:
-      'Stores a value that DUMP returned, also that of a Redis server. A `ttl` of 0 is none. IDLETIME and FREQ have no effect.',
+      'Stores a value that DUMP returned, here or in Redis. A `ttl` of 0 means no expiry. IDLETIME and FREQ have no effect.',
     since: '2.6.0',
     complexity: 'O(N) with the size of the value.',
     syntax: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',

@@ -232,7 +232,7 @@ function dryRun(call: Call, table: CommandTable): void {
 
 function load(call: Call): void {
   const { access } = call.session.server
-  if (!access.configured) throw new ReplyError('ERR there is no ACL file: set the option aclFile')
+  if (!access.configured) throw new ReplyError('ERR there is no ACL file: set the aclFile option')
   const later = call.later()
   access
     .reload()

@@ -116,7 +116,7 @@ export const MONITORING_COMMANDS: readonly CommandRow[] = [
 
 function top(call: Call): void {
   const { user, server } = call.session
-  if (user?.readsAllKeys !== true) throw new ReplyError('NOPERM TOP needs the permission to read all keys')
+  if (user?.readsAllKeys !== true) throw new ReplyError('NOPERM TOP needs permission to read all keys')
   replyWhen(call, server.top, (reply, report) => reply.text(JSON.stringify(report)))
 }
 

@@ -64,7 +64,7 @@ const BIRD = String.raw`
 
 const row = directRows('server', () => 'O(1)')
 
-const NO_PERSISTENCE = 'ERR this member keeps its data in memory only: see the option dataDir'
+const NO_PERSISTENCE = 'ERR this member keeps its data in memory only: see the dataDir option'
 
 /**
  * Returns the command table's row for a Redis command that does not apply to Jackdaw. The command
@@ -153,7 +153,7 @@ export const SERVER_COMMANDS: readonly CommandRow[] = [
     'DEBUG',
     -2,
     ADMIN,
-    'For tests of clients. Needs the option `debugCommands`.',
+    'For tests of clients. Needs the `debugCommands` option.',
     'subcommand [argument ...]',
     '1.0.0',
     debug,

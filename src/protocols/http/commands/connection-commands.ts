@@ -14,12 +14,12 @@ const USE_RESP = 'use the Redis protocol'
  */
 const ADVICE: ReadonlyMap<string, string> = new Map(
   Object.entries({
-    'send the header Authorization': 'auth',
+    'send the Authorization header': 'auth',
     'send the commands to /multi-exec': 'multi exec discard',
     'use a script': 'watch unwatch',
-    'use the parameter database': 'select',
-    'use the parameter ack': 'wait',
-    'use the parameter max-stale': 'readonly readwrite',
+    'use the database parameter': 'select',
+    'use the ack parameter': 'wait',
+    'use the max-stale parameter': 'readonly readwrite',
     [USE_RESP]:
       'hello reset quit client asking monitor subscribe unsubscribe psubscribe punsubscribe ssubscribe sunsubscribe',
   }).flatMap(([advice, names]) => names.split(' ').map((name) => [name, advice] as const)),

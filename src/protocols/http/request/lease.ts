@@ -16,7 +16,7 @@ export const LEASE: Parameter<Pick<LeaseRequest, 'leaseMs' | 'waitMs' | 'refresh
   name: 'Cache-Lease',
   in: 'header',
   description:
-    '`10s; wait=5s; refresh=30s`: the client offers to compute a missing value within 10 s. One client gets the header `Cache-Lease-Token`, also with status 404. The others wait for the value for up to `wait`. With `refresh`, one client also gets a token if the value expires within this time. Both are optional, and 0 by default. Needs the permission `getlease`.',
+    '`10s; wait=5s; refresh=30s`: the client offers to compute a missing value within 10 s. One client gets the `Cache-Lease-Token` header, even with status 404. The others wait for the value for up to `wait`. With `refresh`, one client also gets a token if the value expires within this time. Both are optional, and 0 by default. Needs the `getlease` permission.',
   schema: { type: 'string', pattern: LEASE_PATTERN },
   error: 'REQUEST_INVALID',
   parse: (text) => {

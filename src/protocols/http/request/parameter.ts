@@ -89,7 +89,7 @@ export const BY: Parameter<string> = {
  */
 export const DATABASE = integerParameter(
   'database',
-  'The database, as for `SELECT` of Redis. Default: 0. Others need the permission `select`.',
+  'The database, like `SELECT` in Redis. Default: 0. Others need the `select` permission.',
   0,
   DATABASES - 1,
 )
@@ -98,7 +98,7 @@ export const ACK: Parameter<AckMode> = {
   name: 'ack',
   in: 'query',
   description:
-    'When the write is acknowledged: when the primary (`local`), one replica (`replica`) or all replicas (`all`) have stored it. Default: the option `ack` of the server.',
+    'When the write is acknowledged: when the primary (`local`), one replica (`replica`) or all replicas (`all`) have stored it. Default: the `ack` option of the server.',
   schema: { type: 'string', enum: [...ACK_MODES.keys()] },
   error: 'QUERY_INVALID',
   parse: (text) => {
@@ -113,7 +113,7 @@ export const MAX_STALE: Parameter<number> = {
   name: 'max-stale',
   in: 'query',
   description:
-    'How old the data may be: seconds, or a number with the unit ms, s, m or h, at most one day. A replica that is not older may serve the read. With 0, the primary serves it. Default: the option maxStaleMs of the server.',
+    'How old the data may be: seconds, or a number with the unit ms, s, m or h, at most one day. A replica that is fresh enough may serve the read. With 0, the primary serves it. Default: the maxStaleMs option of the server.',
   schema: { type: 'string', pattern: DURATION_PATTERN },
   error: 'QUERY_INVALID',
   parse: (text) => {

@@ -43,7 +43,7 @@ export function refusalOfHead(route: CheckedRoute, request: HttpRequest): CacheE
   for (const header of method === 'GET' ? READ_HEADERS : WRITE_HEADERS) {
     if (request.header(header.name) === undefined || parameters.includes(header)) continue
     const name = header.name.toLowerCase()
-    return new CacheError('REQUEST_INVALID', `this route does not support the header ${name}: see /docs`)
+    return new CacheError('REQUEST_INVALID', `this route does not support the ${name} header: see /docs`)
   }
   if (body === undefined) return null
   if ((request.header('content-encoding')?.toLowerCase() ?? 'identity') !== 'identity') {
