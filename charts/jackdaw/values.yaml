@@ -4,8 +4,8 @@
 # comments to the table in README.md.
 
 # -- Preset defaults, which all other values override. `cache`: sharded, two copies. `read-heavy`: a
-# copy on every pod, which answers reads itself. `store`: for sessions, queues and locks; not
-# sharded, three copies, volumes, no eviction. A change to or from `store` requires a reinstall.
+# copy on every pod, which serves reads locally. `store`: for sessions, queues and locks; not
+# sharded, three copies, volumes, no eviction. Switching to or from `store` requires a reinstall.
 profile: cache
 
 # -- For `condition: jackdaw.enabled` in a parent chart's `Chart.yaml`.
@@ -35,13 +35,13 @@ workloadAnnotations: {}
 # -- Number of pods. With a single pod, each update interrupts the service.
 replicaCount: 3
 
-# -- Lets the `store` profile have more than three pods, or autoscaling. Extra pods add no capacity,
-# and while some are pending, one failure can stop all writes.
+# -- Allow more than three pods, or autoscaling, with the `store` profile. Extra pods add no
+# capacity, and while some are pending, one failure can stop all writes.
 allowStoreScaling: false
 
 # -- Number of pods that store each entry: its primary and its replicas, 1 to 6. With 1, a crashed
 # pod's entries are lost. `all` keeps a copy on every pod: with `options.maxStaleMs`, each pod then
-# answers all reads itself. Empty: the profile's default.
+# serves all reads locally. Empty: the profile's default.
 copies: null
 
 # -- Pod label that holds the zone, such as `topology.kubernetes.io/zone`. The copies of an entry
@@ -70,7 +70,7 @@ options: { protectedMode: "off" }
 protocols:
   # -- HTTP, which includes the console.
   http: true
-  # -- Redis, which the command line and backups need.
+  # -- Redis, required by the CLI and backups.
   resp: true
   # -- Redis Cluster.
   cluster: true
@@ -84,15 +84,15 @@ protocols:
 # always allowed.
 allowedHosts: []
 
-# -- How pods find each other. `kubernetes` asks the Kubernetes API, which also reports deleted pods
-# and the expected number of pods. `dns` uses the headless Service and needs no Role and no token,
-# but members learn of changes only through gossip.
+# -- How pods find each other. `kubernetes` uses the Kubernetes API, which also reports deleted pods
+# and the expected number of pods. `dns` uses the headless Service and needs no Role or token, but
+# members learn of changes only through gossip.
 discovery: kubernetes
 
 # Data on disk. Volumes cannot be added to a StatefulSet later: docs/guides/data-on-disk.md has the
 # steps for an existing release.
 persistence:
-  # -- Gives each pod a volume, so that its entries survive a restart, even if all pods stop at the
+  # -- Give each pod a volume, so that its entries survive a restart, even if all pods stop at the
   # same time. Without it, they are in memory only. A pod uses an existing claim named `data-POD`.
   # Empty: only with the `store` profile.
   enabled: null
@@ -100,7 +100,7 @@ persistence:
   annotations: {}
   # -- Size of each volume. Allow three times `maxMemoryBytes` (four with `partition: refuse`).
   size: 8Gi
-  # -- Accepts a `size` below twice `maxMemoryBytes` (four times with `partition: refuse`), for
+  # -- Allow a `size` below twice `maxMemoryBytes` (four times with `partition: refuse`), for
   # example after the claims were expanded.
   allowSmall: false
   # -- Storage class of the volumes. Empty: the cluster default.
@@ -111,21 +111,21 @@ persistence:
   sync: everysec
   # -- What happens to the volumes when the release is uninstalled: `Retain` or `Delete`.
   whenDeleted: Retain
-  # -- The same for pods that are removed by scaling down. A pod that returns compares its old data
-  # with the other pods.
+  # -- The same, for pods removed by a scale-down. A returning pod reconciles its old data with the
+  # others.
   whenScaled: Retain
 
-# Backups of all entries, which a CronJob writes to a volume with `jackdaw backup`.
+# Scheduled backups. A CronJob writes all entries to a volume with `jackdaw backup`.
 backup:
-  # -- Creates the CronJob.
+  # -- Create the CronJob.
   enabled: false
   # -- Cron schedule, in the Kubernetes cluster's time zone.
   schedule: "0 3 * * *"
   # -- Number of backups to keep.
   keep: 7
-  # -- Size of the volume.
+  # -- Backup volume size.
   size: 8Gi
-  # -- Storage class of the volume. Empty: the cluster default.
+  # -- Backup storage class. Empty: the cluster default.
   storageClass: ""
   # -- Existing claim for the backups. Empty: create one, which `helm uninstall` keeps.
   existingClaim: ""
@@ -215,17 +215,17 @@ stop:
   # -- Seconds between pod deletion and SIGTERM. The pod serves and transfers its slots meanwhile.
   # Kubernetes 1.29 and earlier ignore this value.
   preStopSeconds: 5
-  # -- Milliseconds for which the pod accepts new connections after SIGTERM.
+  # -- Milliseconds to keep accepting connections after SIGTERM.
   drainMs: 5000
-  # -- Milliseconds that a stop may take after SIGTERM and any wait for absent pods. Slots can be
-  # transferred until 5 s before the end. At least 6000 above drainMs.
+  # -- Shutdown timeout in milliseconds, after SIGTERM and any wait for absent pods. Slot transfers
+  # end 5 s earlier. Must exceed drainMs by at least 6000.
   timeoutMs: 35000
-  # -- Seconds until Kubernetes kills the pod. Empty: the time that the stop needs, and 120 s in
-  # which the pod can wait for absent pods. Less than the stop needs is rejected.
+  # -- Seconds until Kubernetes kills the pod. Empty: the shutdown time, plus 120 s to wait for
+  # absent pods. Values below the shutdown time are rejected.
   terminationGracePeriodSeconds: null
 
-# -- Seconds for which a pod must be ready before the next one is replaced. The ingress needs this
-# time to notice the new pod.
+# -- Seconds a pod must be ready before the next one is replaced. The ingress needs this time to
+# notice the new pod.
 minReadySeconds: 5
 
 # -- Pods with a lower ordinal are not updated. With 3 pods, 2 updates only the last one. Must be
@@ -236,13 +236,12 @@ updatePartition: 0
 # may suspect it. If the namespace requires one, set `limits.cpu: 2`.
 resources:
   requests:
-    # -- CPU that a node must have free for the pod.
+    # -- CPU request.
     cpu: 250m
-    # -- Memory that a node must have free for the pod. Empty: the same as the limit, so that the
-    # node cannot run out of memory.
+    # -- Memory request. Empty: the same as the limit, so that the node cannot run out of memory.
     memory: null
   limits:
-    # -- Memory at which the kernel kills the process. The memory for entries is derived from it.
+    # -- Memory limit. The default `maxMemoryBytes` is derived from it.
     memory: 768Mi
 
 # The client Service.
@@ -259,7 +258,7 @@ service:
   textPort: 31337
   # -- HTTP node port, for NodePort and LoadBalancer Services. Empty: any free port.
   nodePort: null
-  # -- The same for Redis clients.
+  # -- Redis node port. Empty: any free port.
   respNodePort: null
   # -- `SingleStack`, `PreferDualStack` or `RequireDualStack`, for all client Services. Empty: the
   # Kubernetes default.
@@ -268,12 +267,12 @@ service:
   labels: {}
   # -- Annotations for the Service.
   annotations: {}
-  # -- Members take a dead pod out of this Service and the gRPC Service. After a node fails,
+  # -- Let members remove a dead pod from this Service and the gRPC Service. After a node fails,
   # requests then fail for seconds instead of a minute. Needs three pods or more, and gives the pods
   # permission to patch each other: read docs/operating/security.md first.
   removeDeadPods: false
-  # -- `PreferClose` or `PreferSameZone` keeps clients in their zone, also for gRPC, as long as a
-  # pod is ready there. They need Kubernetes 1.31 and 1.34. Empty: any pod.
+  # -- `PreferClose` or `PreferSameZone` keeps clients, including gRPC clients, in their zone while
+  # a pod is ready there. They need Kubernetes 1.31 and 1.34. Empty: any pod.
   trafficDistribution: ""
   # -- `Cluster` or `Local`, for NodePort and LoadBalancer Services. Empty: the Kubernetes default.
   externalTrafficPolicy: ""
@@ -294,7 +293,7 @@ grpcService:
   # -- Service type for gRPC.
   type: ClusterIP
   # -- Return the addresses of all pods, so that clients with the `round_robin` policy use all of
-  # them. Otherwise one connection stays with one pod.
+  # them. Otherwise each connection sticks to one pod.
   headless: false
   # -- gRPC port. A headless Service always uses 50051.
   port: 50051
@@ -344,8 +343,8 @@ grpcRoute:
   # -- Annotations for the route.
   annotations: {}
 
-# Who may reach which port. Off by default, because some network plugins block a new pod for its
-# first few seconds.
+# Restricts access to the ports. Off by default, because some network plugins block a new pod for
+# its first few seconds.
 networkPolicy:
   # -- Create a NetworkPolicy. Only members can then reach the gossip and replication ports.
   enabled: false
@@ -358,7 +357,7 @@ networkPolicy:
   # -- Additional rules, in the format of `ingress` in a NetworkPolicy.
   extraIngress: []
   egress:
-    # -- Also limit outgoing connections: to members, DNS and the API server.
+    # -- Also restrict egress to members, DNS and the API server.
     enabled: false
     # -- API server addresses, in the format of `to`: `[{ipBlock: {cidr: 10.0.0.1/32}}]`. Empty:
     # ports 443 and 6443 on any address.
@@ -367,7 +366,7 @@ networkPolicy:
     extra: []
 
 serviceAccount:
-  # -- Existing service account. Empty: create one. With `rbac.create`, both get the required
+  # -- Existing service account. Empty: create one. Either way, `rbac.create` grants it the required
   # permissions.
   name: ""
   # -- Annotations for the service account, if the chart creates it.
@@ -398,11 +397,11 @@ autoscaling:
   maxReplicas: 9
   # -- Target average CPU usage per pod, in cores. A pod uses one core for requests.
   targetCPU: 700m
-  # -- Deprecated: the target as a percentage of `resources.requests.cpu`. If it is set, it replaces
+  # -- Deprecated: the target as a percentage of `resources.requests.cpu`. If set, it overrides
   # `autoscaling.targetCPU`.
   targetCPUUtilizationPercentage: null
   # -- Seconds of high load before a pod is added, and between two additions. Keep it above the time
-  # that a new pod needs to copy its data.
+  # a new pod needs to copy its data.
   scaleUpSeconds: 180
   # -- Seconds of low load before a pod is removed, and between two removals.
   scaleDownSeconds: 300
@@ -413,8 +412,8 @@ topologySpread:
   # -- What the scheduler does if it cannot spread the pods evenly: `ScheduleAnyway` or
   # `DoNotSchedule`. Use `DoNotSchedule` in production, with a node for each pod.
   whenUnsatisfiable: ScheduleAnyway
-  # -- Spread the pods across zones as well as nodes. Every node must have a zone label: the
-  # scheduler ignores nodes without one.
+  # -- Spread pods across zones as well as nodes. Every node must have a zone label: the scheduler
+  # ignores nodes without one.
   zones: false
 
 # -- Constraints that replace `topologySpread`. One without a `labelSelector` selects this release's
@@ -443,7 +442,7 @@ metrics:
   # -- Add the `prometheus.io/*` annotations to the pods, unless a ServiceMonitor or PodMonitor is
   # enabled.
   annotations: true
-  # Enable at most one of ServiceMonitor and PodMonitor. With both, everything counts twice.
+  # Enable at most one of ServiceMonitor and PodMonitor. With both, every pod is scraped twice.
   serviceMonitor:
     # -- Create a ServiceMonitor (Prometheus Operator).
     enabled: false
@@ -499,7 +498,7 @@ securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true
 # -- Node labels for pod assignment.
 nodeSelector: {}
 
-# -- Taints that the pods tolerate.
+# -- Pod tolerations.
 tolerations: []
 
 # -- Affinity rules. Pods are spread across nodes where possible, even without them.
@@ -518,8 +517,8 @@ dnsConfig: {}
 # itself, and ports, are rejected.
 extraArgs: []
 
-# -- Additional environment variables. Put their values in quotes. Names that the chart sets itself
-# are rejected.
+# -- Additional environment variables. Quote their values. Names that the chart sets itself are
+# rejected.
 extraEnv: []
 
 # -- Additional volumes.
