@@ -152,10 +152,10 @@ async function ready(): Promise<void> {
   console.log(`
 ${nodes} members of one cache are ready. Try in another terminal:
 
-  curl -d '{"abc-1":1,"abc-2":2,"xyz-1":"three","xyz-2":4}' http://${HOST}:${basePort}/set
-${names.map((_, i) => `  curl http://${HOST}:${basePort + i}/get/xyz-1`).join('\n')}
-  curl 'http://${HOST}:${basePort}/search?prefix=abc'
-  curl http://${HOST}:${basePort}/
+  curl -w '\\n' -d '{"abc-1":1,"abc-2":2,"xyz-1":"three","xyz-2":4}' http://${HOST}:${basePort}/set
+${names.map((_, i) => `  curl -w '\\n' http://${HOST}:${basePort + i}/get/xyz-1`).join('\n')}
+  curl -w '\\n' 'http://${HOST}:${basePort}/search?prefix=abc'
+  curl -w '\\n' http://${HOST}:${basePort}/
   redis-cli -p ${firstPort('resp')} GET xyz-1
   redis-cli -c -p ${firstPort('cluster')} GET xyz-1
   telnet ${HOST} ${firstPort('text')}

@@ -26,7 +26,7 @@ export function startLines(
   const http = httpOrigin(options, ports)
   const admin = `http://${formatAddress(host, ports.admin)}`
   const hasUsers = hasPasswords(options)
-  const curl = hasUsers ? 'curl -u default' : 'curl'
+  const curl = `curl -w '\\n'${hasUsers ? ' -u default' : ''}`
   const redis = `redis-cli -h ${host} -p ${ports.resp}${options.respTls === 'require' ? ' --tls' : ''}${hasUsers ? ' --askpass' : ''}`
   const withHttp = (...lines: string[]): string[] => (ports.http === 0 ? [] : lines)
   const examples = [
