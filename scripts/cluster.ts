@@ -89,7 +89,7 @@ process.on('SIGUSR2', () => {
   for (const [i, name] of names.entries()) {
     if (ending || !hasEnded(children[i] as ChildProcess)) continue
     children[i] = startNode(name, i)
-    console.log(`${name} starts again with the process ID ${children[i].pid}`)
+    console.log(`${name} restarted with process ID ${children[i].pid}`)
   }
 })
 await ready()
@@ -150,7 +150,7 @@ async function ready(): Promise<void> {
   if (ending) return
   isReady = true
   console.log(`
-${nodes} members of one cache are ready. Try in another terminal:
+${nodes} members are ready. Try these in another terminal:
 
   curl -w '\\n' -d '{"abc-1":1,"abc-2":2,"xyz-1":"three","xyz-2":4}' http://${HOST}:${basePort}/set
 ${names.map((_, i) => `  curl -w '\\n' http://${HOST}:${basePort + i}/get/xyz-1`).join('\n')}
@@ -160,7 +160,7 @@ ${names.map((_, i) => `  curl -w '\\n' http://${HOST}:${basePort + i}/get/xyz-1`
   redis-cli -c -p ${firstPort('cluster')} GET xyz-1
   telnet ${HOST} ${firstPort('text')}
 
-Console: http://${HOST}:${basePort}/console. Each further member uses the next port of each protocol.
+Console: http://${HOST}:${basePort}/console. Ports increase by one for each member.
 Process IDs, to stop or kill a member: ${names.map((name, i) => `${name} ${children[i]?.pid}`).join(', ')}.
 Metrics: http://${HOST}:${firstPort('admin')}/metrics. Ctrl-C stops all members.`)
 }
@@ -176,6 +176,6 @@ async function answers(port: number): Promise<boolean> {
 function wholeNumber(flag: string, given: unknown, min: number, max: number): number {
   const number = Number(given)
   if (Number.isInteger(number) && number >= min && number <= max) return number
-  console.error(`--${flag} is a whole number from ${min} to ${max}, not ${String(given)}`)
+  console.error(`--${flag} must be a whole number from ${min} to ${max}, not ${String(given)}`)
   process.exit(2)
 }

@@ -6,8 +6,8 @@ const NEEDED = 26
 
 if (Number.parseInt(process.versions.node, 10) < NEEDED) {
   console.error(
-    `Jackdaw needs Node.js ${NEEDED}, and this is ${process.versions.node}.\n` +
-      '`npm ci` installs it for this project, unless npm runs no install scripts. In that case, run:\n\n' +
+    `Jackdaw needs Node.js ${NEEDED}, but found ${process.versions.node}.\n` +
+      '`npm ci` installs it for this project, unless install scripts are disabled. In that case, run:\n\n' +
       '    npm ci --ignore-scripts=false\n',
   )
   process.exit(1)

@@ -55,7 +55,7 @@ async function run({ options, container, advice, otlpProtocol }: ProcessOptions)
     if (server === null) {
       // The signal came before the member joined the cluster, so there are no slots to hand over
       // and the process can exit at once.
-      logger.info({}, 'stopped before the start was complete')
+      logger.info({}, 'stopped during startup')
       process.exit(0)
     }
     if (stopping) return

@@ -15,7 +15,7 @@ table.push({
   group: 'generic',
   summary: 'Stores an encoded value from a file.',
   since: '0.1.0',
-  complexity: 'O(N) with the size of the value.',
+  complexity: 'O(N) in the size of the value.',
   syntax: 'key kind file',
   action: {
     kind: 'one',

@@ -6,9 +6,9 @@
   for: 5m
   labels: { severity: critical }
   annotations:
-    summary: Prometheus has no metrics of any member.
+    summary: Prometheus has no metrics from any member.
     runbook_url: cluster.md#jackdawabsent
-    description: Either no pod runs, or Prometheus cannot reach port 9090 of the pods.
+    description: Either no pod is running, or Prometheus cannot reach the pods on port 9090.
 # In a long rolling update, every scrape may find some member absent. So the start of a pod resets
 # this alert and the next one.
 - alert: JackdawMemberMissing
@@ -34,7 +34,7 @@
   annotations:
     summary: Members disagree about which members are alive.
     runbook_url: cluster.md#jackdawmembershipdisagreement
-    description: "Members see different numbers of live members, or some slots have two primaries. Probably the network is partitioned. With partition=serve, both sides serve and accept writes."
+    description: "Members see different numbers of live members, or some slots have two primaries. The network is probably partitioned. With partition=serve, both sides serve and accept writes."
 - alert: JackdawSlotsUnserved
   expr: sum(jackdaw_slots{role="primary",<selector>}) < 16384
   for: 2m
@@ -86,7 +86,7 @@
   for: 2m
   labels: { severity: warning }
   annotations:
-    summary: A replica does not keep up with the writes.
+    summary: A replica is not keeping up with writes.
     runbook_url: cluster.md#jackdawreplicationlagging
     description: "The slowest replica of {{ $labels.pod }} has acknowledged nothing for {{ $value | humanizeDuration }}. If {{ $labels.pod }} crashes now, the writes since then are lost."
 # A full cache declines the copies of an absent member on purpose, also in a rolling update.
@@ -123,13 +123,13 @@
   annotations:
     summary: More than 1 % of the requests of one protocol fail.
     runbook_url: requests.md#jackdawerrorratehigh
-    description: "{{ $value | humanizePercentage }} of the requests of one protocol fail through a fault of the server."
+    description: "{{ $value | humanizePercentage }} of the requests of one protocol fail with a server error."
 - alert: JackdawOverloaded
   expr: max by (pod) (avg_over_time(jackdaw_overloaded{<selector>}[5m])) > 0.5
   for: 5m
   labels: { severity: warning }
   annotations:
-    summary: A member gets more work than it can do.
+    summary: A member is overloaded.
     runbook_url: requests.md#jackdawoverloaded
     description: "{{ $labels.pod }} delays or refuses requests with many keys or commands {{ $value | humanizePercentage }} of the time."
 - alert: JackdawCommandsRefused
@@ -147,7 +147,7 @@
   for: 5m
   labels: { severity: warning }
   annotations:
-    summary: A member refuses connections.
+    summary: A member is refusing connections.
     runbook_url: requests.md#jackdawconnectionsrefused
     description: "{{ $labels.pod }} has as many {{ $labels.protocol }} connections as maxClients or its memory allows. It refuses {{ $value | humanize }} connections a second."
 - alert: JackdawCollectionNearLimit
@@ -203,16 +203,16 @@
   for: 10m
   labels: { severity: warning }
   annotations:
-    summary: The event loop of a member is often blocked.
+    summary: A member's event loop is often blocked.
     runbook_url: requests.md#jackdaweventloopslow
-    description: "The 99th percentile of the event loop delay of {{ $labels.pod }} is {{ $value | humanizeDuration }}. Normal is 0.1 s. A member that is blocked for a second stops serving its slots."
+    description: "The p99 event loop delay of {{ $labels.pod }} is {{ $value | humanizeDuration }}. Normal is 0.1 s. A member that is blocked for a second stops serving its slots."
 # `max by (pod)`, because a replaced pod has a new address, and so a new time series.
 - alert: JackdawRestartLoop
   expr: changes(max by (pod) (jackdaw_process_start_time_seconds{<selector>})[30m:30s]) > 2
   for: 1m
   labels: { severity: warning }
   annotations:
-    summary: A pod restarts again and again.
+    summary: A pod keeps restarting.
     runbook_url: cluster.md#jackdawrestartloop
     description: "{{ $labels.pod }} has started {{ $value }} times in 30 minutes."
 - alert: JackdawClockOff
@@ -220,9 +220,9 @@
   for: 10m
   labels: { severity: warning }
   annotations:
-    summary: The clock of a node is wrong.
+    summary: A node's clock is wrong.
     runbook_url: cluster.md#jackdawclockoff
-    description: "The clock of the node of {{ $labels.pod }} is {{ $value | humanizeDuration }} off. The member uses the time of the other members."
+    description: "The clock on the node running {{ $labels.pod }} is off by {{ $value | humanizeDuration }}. The member uses the other members' time."
 - alert: JackdawGossipForged
   expr: sum by (pod) (rate(jackdaw_gossip_packets_unsigned_total{<selector>}[5m])) > 0
   for: 10m
@@ -230,13 +230,13 @@
   annotations:
     summary: A member receives gossip without a valid signature.
     runbook_url: cluster.md#jackdawgossipforged
-    description: "{{ $labels.pod }} drops {{ $value | humanize }} packets a second. Another member has different keys, or a stranger sends packets."
+    description: "{{ $labels.pod }} drops {{ $value | humanize }} packets a second. Another member has different keys, or an unknown host is sending packets."
 - alert: JackdawCertificateExpiring
   expr: min(jackdaw_certificate_expiry_seconds{<selector>}) < 7 * 86400
   for: 10m
   labels: { severity: warning }
   annotations:
-    summary: The certificate for clients expires in less than 7 days.
+    summary: The server certificate expires in less than 7 days.
     runbook_url: requests.md#jackdawcertificateexpiring
     description: "The certificate expires in {{ $value | humanizeDuration }}. Afterwards, clients refuse to connect."
 - alert: JackdawDiskFailing
@@ -247,9 +247,9 @@
   for: 1m
   labels: { severity: warning }
   annotations:
-    summary: Changes do not reach the disk.
+    summary: Changes are not reaching the disk.
     runbook_url: storage.md#jackdawdiskfailing
-    description: "The volume of {{ $labels.pod }} is full, fails, or is slower than the writes. A store refuses writes if no member with a healthy volume can take over. A cache serves from memory."
+    description: "The volume of {{ $labels.pod }} is full, failing, or too slow. A store refuses writes if no member with a healthy volume can take over. A cache serves from memory."
 - alert: JackdawDiskFillingUp
   expr: >-
     max by (pod) (jackdaw_disk_free_bytes{<selector>}) < 0.2 * max by (pod) (jackdaw_disk_capacity_bytes{<selector>})
@@ -294,6 +294,6 @@
   for: 3h
   labels: { severity: warning }
   annotations:
-    summary: The last backup was not completed.
+    summary: The last backup did not complete.
     runbook_url: storage.md#jackdawbackupfailing
     description: "The CronJob {{ $labels.cronjob }} began the last backup more than 3 hours ago. It has failed or is still running."

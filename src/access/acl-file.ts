@@ -48,7 +48,7 @@ function parseUser(
 ): User {
   if (keyword !== 'user' || name === undefined) throw new RangeError("the line must begin with 'user' and a name")
   if (Buffer.byteLength(name) > MAX_NAME_BYTES)
-    throw new RangeError(`the name of a user may have ${MAX_NAME_BYTES} bytes`)
+    throw new RangeError(`a username can be at most ${MAX_NAME_BYTES} bytes`)
   const draft = new Draft(commands)
   for (const [index, rule] of withSelectorsJoined(rules).entries()) {
     const problem = draft.apply(rule)
@@ -56,7 +56,7 @@ function parseUser(
   }
   if (draft.unsupported.size > 0)
     warn(
-      `these rules of user '${name}' have no effect, because Jackdaw does not have what they name: ${[...draft.unsupported].join(', ')}`,
+      `these rules of user '${name}' have no effect, because Jackdaw does not support them: ${[...draft.unsupported].join(', ')}`,
     )
   return new User(name, draft.rules(), commands)
 }
@@ -122,7 +122,7 @@ class Draft {
     const lower = rule.toLowerCase()
     if (IGNORED.has(lower)) return null
     if (lower === 'resetdbs' || lower.startsWith('db='))
-      return 'a user cannot be limited to some databases: use patterns of keys instead'
+      return 'a user cannot be restricted to specific databases: use key patterns instead'
     switch (lower) {
       case 'on':
       case 'off':
@@ -194,7 +194,7 @@ class Draft {
   }
 
   #addPassword(hash: string): string | null {
-    if (!SHA256.test(hash)) return 'a password hash has 64 hexadecimal digits in lower case'
+    if (!SHA256.test(hash)) return 'a password hash must be 64 lowercase hexadecimal digits'
     this.#passwords.add(hash)
     this.#withoutPassword = false
     return null

@@ -63,7 +63,7 @@ export function isUnsupportedName(name: string): boolean {
  * either. `name` is in lower case, such as `geoadd` or `cluster|meet`.
  */
 export function whyUnsupported(name: string): string | null {
-  if (name === 'sentinel') return 'Jackdaw needs no Sentinel, connect to it as to a single server'
+  if (name === 'sentinel') return 'Jackdaw needs no Sentinel, connect to it as a standalone server'
   if (!isUnsupportedName(name)) return null
   const feature = OF_MODULE.test(name) ? 'modules' : Object.keys(FEATURES).find((one) => FEATURES[one]?.includes(name))
   return `Jackdaw does not support ${feature ?? 'this command'}`

@@ -50,13 +50,13 @@ export function addBenchCommand(shell: Shell): void {
       10,
     )
     .option('-p, --pipeline <n>', 'concurrent requests per client', wholeNumber(1, 1024), 1)
-    .option('--gets <share>', 'share of reads, 0 to 1; the rest are writes', readShare, 0.9)
+    .option('--gets <share>', 'fraction of reads, 0 to 1; the rest are writes', readShare, 0.9)
     .option('--keys <n>', 'number of keys', wholeNumber(1, 100_000_000), 10_000)
     .option('--value-bytes <n>', 'size of each value', wholeNumber(0, 32 * 1024 * 1024), 64)
     .addOption(
       new Option('--duration <duration>', 'duration, such as 10s or 1m').argParser(readDuration).default(10_000, '10s'),
     )
-    .option('--requests <n>', 'stop after this many requests, if that is earlier', wholeNumber(1, 1e12))
+    .option('--requests <n>', 'stop early after this many requests', wholeNumber(1, 1e12))
     .option('--prefix <text>', 'prefix of the keys', 'bench:')
     .option('--keep', 'do not delete the keys at the end')
     .action(withClient<BenchOptions>(shell, runBench))

@@ -79,7 +79,7 @@ const SLOT_COLUMNS = ['slots', 'in sync', 'out of sync']
 const UNKNOWN = '-'
 
 export function addClusterCommand(shell: Shell): void {
-  clientCommand(shell, 'cluster', 'print the members of the cluster; exit code 1 if a slot has no primary')
+  clientCommand(shell, 'cluster', 'list the cluster members; exit code 1 if a slot has no primary')
     .option('--ranges', 'with --json: include the slot ranges of each member')
     .action(withClient<{ readonly ranges?: true }>(shell, cluster))
 

@@ -58,7 +58,7 @@ interface SearchOptions {
 }
 
 const TTL = 'time to live: seconds, or 500ms, 30s, 5m, 2h, 1d'
-const RAW = 'print the value without a line end'
+const RAW = 'print the value without a trailing newline'
 const TAB = Buffer.from('\t')
 const NEW_LINE = Buffer.from('\n')
 
@@ -206,19 +206,19 @@ async function set({ client, terminal, json, options, operands }: Session<SetOpt
     throw new UsageError('only one of --if-absent, --if-present and --if-version can be given')
   }
   if ((given === undefined) === (stdin === undefined))
-    throw new UsageError('give the value either after the key or with --stdin')
+    throw new UsageError('pass the value either after the key or with --stdin')
   const value: Value = given ?? (await buffer(terminal.input))
   const stored = await client.set(key, value, { ttlMs: ttl, tags, ifAbsent, ifPresent, ifVersion, json: asJson })
   if (json) await terminal.writeJson({ key, stored })
   else if (!stored)
-    terminal.say(`\`${key}\` ${ifAbsent ? 'already exists' : ifPresent ? 'does not exist' : 'has another version'}`)
+    terminal.say(`\`${key}\` ${ifAbsent ? 'already exists' : ifPresent ? 'does not exist' : 'has a different version'}`)
   return stored ? EXIT.ok : EXIT.negative
 }
 
 async function remove({ client, terminal, json, options, operands }: Session<DeleteOptions>): Promise<ExitCode> {
   const named = operands[0] as readonly string[]
   const { key } = options
-  if ((named.length === 0) === (key === undefined)) throw new UsageError('give keys either as arguments or with --key')
+  if ((named.length === 0) === (key === undefined)) throw new UsageError('pass keys either as arguments or with --key')
   const deleted = await client.delete(key ?? named)
   if (json) await terminal.writeJson({ deleted })
   if (key !== undefined || deleted > 0) return EXIT.ok

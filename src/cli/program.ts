@@ -98,7 +98,7 @@ function refuseHostOption(program: Command, argv: readonly string[]): void {
   const next = argv[at] === '-h' ? argv[at + 1] : undefined
   if (next === undefined || next.startsWith('-') || program.commands.some((command) => command.name() === next)) return
   const host = withoutSecrets(next)
-  throw new UsageError(`-h prints the help. Give the server after the command: jackdaw get -a ${host}:6379 KEY`)
+  throw new UsageError(`-h prints the help. Specify the server after the command: jackdaw get -a ${host}:6379 KEY`)
 }
 
 /**

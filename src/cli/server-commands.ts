@@ -89,7 +89,7 @@ async function invalidate({
 }: Session<InvalidateOptions>): Promise<ExitCode> {
   const prefix = operands[0] as string | undefined
   if ((prefix === undefined) === (options.tags === undefined)) throw new UsageError('give either a prefix or --tags')
-  if (prefix?.endsWith('*')) terminal.say('a prefix is not a pattern, so * matches only itself: leave it out')
+  if (prefix?.endsWith('*')) terminal.say('a prefix is not a pattern, so * matches only itself: omit it')
   const group = prefix === undefined ? ['TAG', ...(options.tags ?? [])] : ['PREFIX', prefix]
   const words = ['INVALIDATE', ...(options.dryRun ? ['DRYRUN'] : []), ...group]
   const reply = await client.command(words, { idempotent: true })

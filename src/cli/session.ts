@@ -88,7 +88,7 @@ export function clientCommand(shell: Shell, name: string, summary: string, optio
       .option('--cert <file>', 'client certificate for TLS')
       // The option is not called `--key`, because some commands use that name for a key of the
       // cache.
-      .option('--cert-key <file>', 'private key of the client certificate')
+      .option('--cert-key <file>', 'private key for the client certificate')
       .option('--sni <host>', 'name in the certificates of all members (default: the host of the address)')
       .addOption(
         new Option('-t, --timeout <duration>', 'timeout for each request, such as 500ms, 30s or 5m')

@@ -207,7 +207,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'choice', values: Object.keys(PROFILES) as Profile[] },
     fallback: 'cache',
     doc:
-      'Preset defaults, which other options override. `cache` has the defaults of this list. ' +
+      'Preset defaults, which other options override. `cache` uses the defaults listed here. ' +
       `${describeProfile('read-heavy')} ${describeProfile('store')} A single member outside Kubernetes keeps \`ack=local\`.`,
   },
   name: {
@@ -223,7 +223,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
       rule: 'an identifier of 1 to 128 letters, digits, dots, hyphens and underscores',
     },
     fallback: 'jackdaw',
-    doc: 'Name of the cluster. Members reject packets and streams of other clusters.',
+    doc: 'Name of the cluster. Members reject packets and streams from other clusters.',
   },
   host: {
     type: LISTEN_HOST,
@@ -242,7 +242,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: null,
     fallbackText: 'none',
     doc:
-      'Domain of the members. Clients are then sent to `NAME.DOMAIN` instead of an address, as certificates require: by redirects and the list of members. ' +
+      'Domain of the members. Redirects and the member list then use `NAME.DOMAIN` instead of an address, as certificates require. ' +
       'Each `name` must exist in this domain.',
   },
   protocols: {
@@ -324,7 +324,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   tls: {
     type: TLS_MODE,
     fallback: ({ tlsCertFile }) => (tlsCertFile === null ? 'off' : 'require'),
-    fallbackText: 'require if `tlsCertFile` is given, else off',
+    fallbackText: 'require if `tlsCertFile` is set, else off',
     doc: 'TLS on all client ports. `allow` accepts connections with and without TLS on the same port, for a migration. The admin port has no TLS.',
   },
   httpTls: tlsOf('HTTP'),
@@ -341,7 +341,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   discovery: {
     type: { kind: 'choice', values: ['none', 'static', 'dns', 'kubernetes'] },
     fallback: (filled) => (filled.seeds !== undefined && filled.seeds.length > 0 ? 'static' : 'none'),
-    fallbackText: 'static if seeds are given, else none',
+    fallbackText: 'static if seeds are set, else none',
     doc: 'How this member finds the others: not at all, from `seeds`, from a DNS name, or from the Kubernetes API.',
   },
   dnsName: {
@@ -430,7 +430,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: ({ evictionPolicy }) => (evictionPolicy === 'noeviction' ? 'refuse' : 'serve'),
     fallbackText: 'refuse if `evictionPolicy` is noeviction at the start, else serve',
     doc:
-      'Accept (`serve`) or reject (`refuse`) writes while this member reaches no majority of the expected members. With `serve`, one side wins later, and ' +
+      'Accept (`serve`) or reject (`refuse`) writes while this member cannot reach a majority of the expected members. With `serve`, one side wins later, and ' +
       'the keys that the others wrote are evicted if the policy allows it. With `refuse` on all members, only the majority accepts writes, and a slot waits for an absent member that may have its latest writes.',
   },
   startWaitMs: {
@@ -438,7 +438,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: 30_000,
     doc:
       'How long a starting member waits for expected members that it cannot reach. Then it serves without them, unless Kubernetes reports ' +
-      'one of them as ready. It does not wait for pods that do not run. With a data directory, `maxAbsenceMs` applies too.',
+      'one of them as ready. It does not wait for pods that are not running. With a data directory, `maxAbsenceMs` applies too.',
     higher: 'members that find each other late still start as one cache; a member that is alone serves later',
     lower:
       'a member that is alone serves earlier; members that find each other later start as separate caches, of which one wins for each slot',
@@ -448,7 +448,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: 600_000,
     doc:
       'How long an absent member is expected back. Until then, the copies that replace its copies use only free memory. After a stop of all members, ' +
-      'a cache (`partition=serve`) waits this long for the data directories that it needs. A store (`refuse`) waits without a limit.',
+      'a cache (`partition=serve`) waits this long for the data directories that it needs. A store (`refuse`) waits indefinitely.',
     higher: 'a member that returns late costs no keys; a full cache has fewer copies for longer',
     lower:
       'missing copies are replaced earlier, by evictions; a cache starts earlier without the keys of a late member',
@@ -458,7 +458,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: (_, { memoryLimitBytes: limit }) =>
       limit === null ? GIB : Math.floor(Math.max(MIB, limit * LEAST_STORE_SHARE, limit * STORE_SHARE - MARGIN_BYTES)),
     fallbackText: '85 % of the container limit less 280MiB, at least 25 %; without a limit 1GiB',
-    doc: 'Memory for entries, including their indexes. Unless it is set, it follows a change of the container limit without a restart.',
+    doc: 'Memory for entries, including their indexes. If unset, it follows changes to the container limit without a restart.',
     higher: 'more entries fit; too close to the container limit, the kernel kills the process',
     lower: 'eviction starts earlier',
   },
@@ -562,7 +562,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: 0,
     doc:
       'Maximum staleness of a read, in all protocols. A replica that is fresh enough answers, so fewer reads are forwarded. A connection still ' +
-      'reads its own writes, and a request can set another limit. With 0, the primary answers every read.',
+      'reads its own writes, and a request can override the limit. With 0, the primary answers every read.',
     higher: 'replicas keep serving reads while their stream stalls; the data may be this old',
     lower: 'fresher data; below about 100 ms, most reads are forwarded to the primary',
   },
@@ -571,7 +571,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: 'local',
     doc:
       'When a write is acknowledged, in all protocols: when the primary, one replica or all replicas have stored it. With `replica`, it survives ' +
-      'the crash of one member, and fails if no other member runs. A request can ask for another setting.',
+      'the crash of one member, and fails if no other member is running. A request can override this.',
   },
   notifyKeyspaceEvents: {
     type: { kind: 'text', pattern: /^[KEAg$lshzxetdn]*$/, rule: 'some of the letters KEAg$lshzxen' },

@@ -149,8 +149,8 @@ export function shortHelpText(): string {
     ['httpPort', 'port for HTTP and the console'],
     ['respPort', 'port for Redis clients'],
     ['maxMemoryBytes', 'memory for entries, such as 2GiB'],
-    ['dataDir', 'folder that keeps the entries over a restart'],
-    ['passwordFile', 'file with the password for clients'],
+    ['dataDir', 'directory that persists entries across restarts'],
+    ['passwordFile', 'file with the client password'],
     ['name', 'name of this member'],
     ['seeds', 'members to join, as name=host:7946,...'],
   ] as const
@@ -274,26 +274,26 @@ function refuseContradictions(options: Options, machine: Machine): void {
 function refuseDiscovery(options: Options, machine: Machine): void {
   const { discovery, dnsName, seeds, host, advertiseHost } = options
   if (discovery === 'static' && seeds.length === 0)
-    throw new ConfigError('discovery is "static", but seeds is empty: give at least one seed')
+    throw new ConfigError('discovery is "static", but seeds is empty: set at least one seed')
   if (discovery !== 'static' && seeds.length > 0) {
     throw new ConfigError(
       `discovery is "${discovery}", but seeds has ${seeds.length}: seeds are for discovery "static"`,
     )
   }
-  if (discovery === 'dns' && dnsName === null) throw new ConfigError('discovery is "dns", but dnsName is not given')
+  if (discovery === 'dns' && dnsName === null) throw new ConfigError('discovery is "dns", but dnsName is not set')
   if (discovery !== 'dns' && dnsName !== null) {
-    throw new ConfigError(`discovery is "${discovery}", but dnsName is given: it is for discovery "dns"`)
+    throw new ConfigError(`discovery is "${discovery}", but dnsName is set: it is for discovery "dns"`)
   }
   if (options.kubernetesPrimaryLabel !== null && options.kubernetesServiceLabel === null)
-    throw new ConfigError('kubernetesPrimaryLabel is given without kubernetesServiceLabel: give both')
+    throw new ConfigError('kubernetesPrimaryLabel is set without kubernetesServiceLabel: set both')
   if (discovery !== 'kubernetes' && options.kubernetesServiceLabel !== null) {
     throw new ConfigError(
-      `discovery is "${discovery}", but kubernetesServiceLabel is given: it is for discovery "kubernetes"`,
+      `discovery is "${discovery}", but kubernetesServiceLabel is set: it is for discovery "kubernetes"`,
     )
   }
   if (discovery === 'kubernetes') {
     for (const name of ['kubernetesNamespace', 'kubernetesSelector', 'kubernetesStatefulSet'] as const) {
-      if (options[name] === null) throw new ConfigError(`discovery is "kubernetes", but ${name} is not given`)
+      if (options[name] === null) throw new ConfigError(`discovery is "kubernetes", but ${name} is not set`)
     }
   }
   if (EVERY_ADDRESS.has(advertiseHost)) {
@@ -305,36 +305,34 @@ function refuseDiscovery(options: Options, machine: Machine): void {
     advertiseHost === '127.0.0.1' &&
     machine.addresses.length === 0
   ) {
-    throw new ConfigError('advertiseHost is not given, and this machine has no address that others could reach')
+    throw new ConfigError('advertiseHost is not set, and this machine has no address that others could reach')
   }
 }
 
 function refuseKeys({ memberKeys, memberKeysFile, memberCertificates }: Options): void {
   if (memberKeys !== null && memberKeysFile !== null)
-    throw new ConfigError('memberKeys and memberKeysFile are both given: give one of them')
+    throw new ConfigError('memberKeys and memberKeysFile are both set: set only one')
   if (memberCertificates !== null && memberKeys === null && memberKeysFile === null) {
-    throw new ConfigError(
-      'memberCertificates is given, but there are neither memberKeys nor memberKeysFile, which sign gossip',
-    )
+    throw new ConfigError('memberCertificates is set, but signing gossip also requires memberKeys or memberKeysFile')
   }
 }
 
 function refuseTls(options: Options): void {
   const { tlsCertFile, tlsKeyFile, tlsCaFile, tlsClients } = options
   if ((tlsCertFile === null) !== (tlsKeyFile === null))
-    throw new ConfigError('tlsCertFile and tlsKeyFile must be given together')
+    throw new ConfigError('tlsCertFile and tlsKeyFile must be set together')
   for (const name of ['httpTls', 'respTls', 'clusterTls', 'textTls', 'grpcTls'] as const) {
     if (tlsCertFile === null && options[name] !== 'off')
-      throw new ConfigError(`${name} is "${options[name]}", but tlsCertFile is not given`)
+      throw new ConfigError(`${name} is "${options[name]}", but tlsCertFile is not set`)
   }
   if ((tlsCaFile === null) !== (tlsClients === 'none')) {
-    throw new ConfigError(`tlsClients is "${tlsClients}", but tlsCaFile is ${tlsCaFile === null ? 'not ' : ''}given`)
+    throw new ConfigError(`tlsClients is "${tlsClients}", but tlsCaFile is ${tlsCaFile === null ? 'not ' : ''}set`)
   }
 }
 
 function refuseUsers(options: Options): void {
   const given = (['aclFile', 'passwordFile', 'password'] as const).filter((name) => options[name] !== null)
-  if (given.length > 1) throw new ConfigError(`${given.slice(0, 2).join(' and ')} are both given: give one of them`)
+  if (given.length > 1) throw new ConfigError(`${given.slice(0, 2).join(' and ')} are both set: set only one`)
 }
 
 function refuseEqualPorts(options: Options): void {

@@ -74,12 +74,12 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
   const lacksKeys = options.memberKeys === null && options.memberKeysFile === null
   if (!isLoopback(options.host) && (options.memberVerify === 'off' || (lacksKeys && !needsLogin(options)))) {
     advice.push(
-      `ports ${options.gossipPort} and ${options.peerPort} accept every member: anyone who can reach them can read and change all keys. Start all members with the same ${envOf('memberKeys')}, which "openssl rand -base64 32" creates, and with memberVerify=on`,
+      `ports ${options.gossipPort} and ${options.peerPort} accept any member: anyone who can reach them can read and change all keys. Start all members with the same ${envOf('memberKeys')}, which "openssl rand -base64 32" creates, and with memberVerify=on`,
     )
   }
   if (!isLoopback(options.host) && isOpen(options)) {
     advice.push(
-      'no password is set and protected mode is off: anyone who can reach the client ports can read and change all keys. docs/guides/users.md says how to create users',
+      'no password is set and protected mode is off: anyone who can reach the client ports can read and change all keys. docs/guides/users.md explains how to create users',
     )
   }
   if (isLoopback(options.advertiseHost) && expectsOtherMachines(options)) {
@@ -94,7 +94,7 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
   }
   if (options.profile === 'store' && options.ack === 'local') {
     advice.push(
-      'profile is store, but ack is local, which is the default for a single member outside Kubernetes: no replica confirms a write, so a crash can lose the last ones',
+      'profile is store, but ack is local, which is the default for a single member outside Kubernetes: no replica confirms a write, so a crash can lose recent writes',
     )
   }
   return advice

@@ -214,7 +214,7 @@ export class ClientLogin {
       done(null)
       return
     }
-    const error = new CacheError('UNAUTHENTICATED', 'the user name or the password is wrong')
+    const error = new CacheError('UNAUTHENTICATED', 'invalid username or password')
     const delayMs = access.log.loginFailed(this.#client, name)
     if (delayMs === 0) done(error)
     else
@@ -246,7 +246,7 @@ export class ClientLogin {
       loss: () => {
         const present = this.#userOf(name)
         if (present === null) return this.#loginRequired()
-        return present.covers(user) ? null : new CacheError('TRY_AGAIN', 'the permissions of the user have changed')
+        return present.covers(user) ? null : new CacheError('TRY_AGAIN', "the user's permissions have changed")
       },
     }
   }

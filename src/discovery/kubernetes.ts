@@ -191,7 +191,7 @@ export function inClusterSource(): ApiSource {
 export function kubernetesSource(config: KubeConfig): ApiSource {
   const server = config.getCurrentCluster()?.server
   if (server === undefined || !URL.canParse(server))
-    throw new Error('the address of the Kubernetes API is not known: is this a pod?')
+    throw new Error('the Kubernetes API address is unknown: is this a pod?')
   return new ClientSource(config, server)
 }
 
@@ -354,7 +354,7 @@ function readEvents(
       bytes = 0
       from = newline + 1
       const event = readEvent(line)
-      if (event === null) call.end({ status: 200, message: 'an event that is no JSON' })
+      if (event === null) call.end({ status: 200, message: 'an event is not valid JSON' })
       else tell(event)
     }
   })

@@ -128,7 +128,7 @@ export class ListWatch {
       this.#drop()
       if ('status' in result) this.#retry(result)
       else if (result.continueToken === '') this.#complete(items.concat(result.items), result)
-      else if (pages + 1 === MAX_PAGES) this.#retry({ status: 0, message: `the list goes on after ${MAX_PAGES} pages` })
+      else if (pages + 1 === MAX_PAGES) this.#retry({ status: 0, message: `the list has more than ${MAX_PAGES} pages` })
       // If the request for the next page fails, the whole listing is abandoned, and the retry
       // starts at the first page.
       else this.#list(result.continueToken, items.concat(result.items), pages + 1)

@@ -21,11 +21,9 @@ export interface Certificate {
  */
 export function parseCertificate([cert = '', key = '', ca]: readonly string[], nowMs: number): Certificate {
   const chain = certificatesIn(cert, 'the certificate file')
-  const privateKey = parse('the key file has no private key in PEM, or one with a passphrase', () =>
-    createPrivateKey(key),
-  )
+  const privateKey = parse('the key file has no unencrypted PEM private key', () => createPrivateKey(key))
   const issuers = ca === undefined ? null : certificatesIn(ca, 'the CA file')
-  if (!chain[0]?.checkPrivateKey(privateKey)) throw new Error('the key does not belong to the certificate')
+  if (!chain[0]?.checkPrivateKey(privateKey)) throw new Error('the key does not match the certificate')
   for (const [index, certificate] of chain.entries()) {
     const problem = problemOf(certificate, nowMs)
     if (problem !== null)
@@ -33,7 +31,7 @@ export function parseCertificate([cert = '', key = '', ca]: readonly string[], n
   }
   // One valid CA is enough, because during a rotation the file has both the old and the new one.
   if (issuers?.every((issuer) => problemOf(issuer, nowMs) !== null))
-    throw new Error('the CA file has no certificate that is valid now')
+    throw new Error('the CA file has no currently valid certificate')
   const expiryOf = ({ validToDate }: X509Certificate): number => validToDate.getTime()
   const issuersMs = issuers === null ? Infinity : Math.max(...issuers.map(expiryOf))
   return { cert, key, ca, expiresMs: Math.min(...chain.map(expiryOf), issuersMs) }
@@ -47,7 +45,7 @@ function certificatesIn(pem: string, file: string): X509Certificate[] {
   const blocks = pem.split(/(?=-----BEGIN )/).filter((block) => /^-----BEGIN [A-Z0-9 ]*CERTIFICATE-----/.test(block))
   if (blocks.length === 0) throw new Error(`${file} has no certificate in PEM`)
   return blocks.map((block, index) =>
-    parse(`certificate ${index + 1} of ${file} is damaged or not complete`, () => new X509Certificate(block)),
+    parse(`certificate ${index + 1} of ${file} is corrupt or incomplete`, () => new X509Certificate(block)),
   )
 }
 

@@ -64,7 +64,7 @@ export async function watchFiles<T>(files: WatchedFiles<T>, clock: Clock, logger
       for (const [index, state] of states.entries())
         if (!isHalfWritten(state, complete[index] as FileState)) complete[index] = state
       const half = states.find((state, index) => state !== complete[index])
-      if (half !== undefined) throw new Error(`${half.path} may be half written: it must end with a line end`)
+      if (half !== undefined) throw new Error(`${half.path} may be half written: it must end with a newline`)
       const contents = states.map(({ content }) => content)
       if (contents.some((content, index) => content !== current[index])) {
         changed(parse(contents))

@@ -65,11 +65,11 @@ export type MembershipStats = ReturnType<Swim['stats']>
  * readiness probe.
  */
 export const DISAGREEMENTS = {
-  keys: 'another member has no member key, or other ones',
+  keys: 'another member has different member keys, or none',
   sharding:
     'another member has a different value for unshardedDatabases, which the store profile sets. It cannot change in a rolling update: go back to the old value, or back up, stop all members, delete their data directories, and restore',
   protocol: `another member runs an incompatible release of Jackdaw: ${MIGRATION_ADVICE}`,
-  path: 'another member probes this one, but its list of members does not arrive: check the MTU of the network',
+  path: 'another member probes this one, but its list of members does not arrive: check the network MTU',
 } as const
 
 export interface SwimParts {

@@ -88,7 +88,7 @@ export class ClockSync {
     const fields = { byMs: Math.round(byMs) }
     if (kind === 'settled') {
       if (Math.abs(byMs) <= AGREEMENT_MS) logger.debug(fields, 'clock settled')
-      else logger.warn(fields, 'the clock of this machine is wrong, using the time of the other members: check NTP')
+      else logger.warn(fields, "this machine's clock is wrong, using the other members' time: check NTP")
     } else if (kind === 'followed') {
       logger.warn(fields, 'clock stepped on most members: following')
     } else if (kind === 'refused') {

@@ -144,7 +144,7 @@ export class PeerReachability {
     if (failure === undefined) return
     this.#failures.delete(peer)
     if (failure.reported)
-      this.#parts.logger.info({ peer, address: failure.address }, 'peer port of a member reachable again')
+      this.#parts.logger.info({ peer, address: failure.address }, "a member's peer port is reachable again")
   }
 
   #fails(peer: string, address: Address, nowMs: number): void {

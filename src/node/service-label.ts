@@ -65,8 +65,8 @@ interface Task {
 type Pod = Candidate & { readonly name: string }
 
 const CHANGED: Readonly<Record<PodLabel, readonly [removed: string, set: string]>> = {
-  service: ['pod taken out of the Service', 'pod put back into the Service'],
-  primary: ['pod taken out of the Service of the primary', 'pod put into the Service of the primary'],
+  service: ['pod removed from the Service', 'pod restored to the Service'],
+  primary: ['pod removed from the primary Service', 'pod added to the primary Service'],
 }
 
 export class ServiceLabel {
@@ -204,7 +204,7 @@ export class ServiceLabel {
       // once it has succeeded.
       if (failure !== null || death === null) task.notBeforeMs = clock.now() + LABEL_RETRY_MS
       if (failure === null) logger.info({ pod: pod.name }, CHANGED[label][isSet ? 1 : 0])
-      else if (!task.hasFailed) logger.warn({ pod: pod.name, ...failure }, 'cannot change the Service label of a pod')
+      else if (!task.hasFailed) logger.warn({ pod: pod.name, ...failure }, "cannot change a pod's Service label")
       task.hasFailed ||= failure !== null
     })
   }

@@ -98,7 +98,7 @@ export class StopTurn {
       this.#timer = clock.after(Math.min(TURN_CHECK_MS, leftMs), () => this.#check(deletedMs))
       return
     }
-    if (pods.length > 0) logger.warn({ pods }, 'the grace period runs out: stopping although other pods are away')
+    if (pods.length > 0) logger.warn({ pods }, 'the grace period is ending: stopping although other pods are down')
     this.#timer = null
     leave()
     for (const done of this.#callbacks.splice(0)) done()

@@ -140,7 +140,7 @@ export class Tracing implements SpanRecorder {
     // A failed connection to a host with several addresses yields one error per address. Log only
     // the first of these errors.
     const error = String(problem instanceof AggregateError ? problem.errors[0] : problem)
-    this.#logger.warn({ error }, 'tracing has a problem: spans may be lost')
+    this.#logger.warn({ error }, 'tracing error: spans may be lost')
   }
 }
 

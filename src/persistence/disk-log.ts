@@ -86,7 +86,7 @@ const RESERVE_SHARE = 1 / 16
 const BEHIND_BYTES = 4 * 1024 * 1024
 /** The shortest time between two attempts to recover from a failure with a snapshot. */
 const RETRY_MS = 10_000
-const TOO_SLOW = 'the disk is slower than the changes'
+const TOO_SLOW = 'the disk cannot keep up with writes'
 const NO_LOG = 'the log that belongs to the snapshot has failed'
 const NO_SPACE = 'the volume has no space for a snapshot'
 const TOO_LARGE = 'a transaction or script has written more than the log can hold'

@@ -107,10 +107,10 @@ export class Persistence {
 
 function reportLosses(recovered: Recovered, loadsOutdated: boolean, logger: Logger): void {
   const { damaged, hadGap, kept, missing, evicted } = recovered
-  if (missing !== null) logger.error({ file: missing }, 'a file is missing: the data directory is no complete copy')
-  for (const [file, bytes] of damaged) logger.warn({ file, bytes }, 'skipped data that was cut off or damaged')
+  if (missing !== null) logger.error({ file: missing }, 'a file is missing: the data directory is incomplete')
+  for (const [file, bytes] of damaged) logger.warn({ file, bytes }, 'skipped truncated or damaged data')
   const fate = loadsOutdated ? 'are used only if no complete copy remains' : 'were left out'
   if (hadGap) logger.error({}, `changes are missing on disk: the entries before them may be outdated, and ${fate}`)
-  if (kept.size > 0) logger.warn({ files: [...kept] }, `files that were not loaded completely get the ending ${KEPT}`)
+  if (kept.size > 0) logger.warn({ files: [...kept] }, `files that were not loaded completely get the suffix ${KEPT}`)
   if (evicted > 0) logger.warn({ evicted }, 'entries on disk did not fit into maxMemoryBytes, and were evicted')
 }

@@ -92,7 +92,7 @@ function textOf({ reason, ms }: Removal, nowMs: number): string {
     case 'evicted':
       return `It was evicted ${ago}, because the memory limit was reached. Raise maxMemoryBytes, or give large values a time to live.`
     case 'expired':
-      return `It expired ${ago}: its time to live was over. Reads do not extend it; GETEX does.`
+      return `It expired ${ago}: its time to live ran out. Reads do not extend it; GETEX does.`
     case 'deleted':
       return `A client deleted it ${ago}.`
     case 'invalidated':
@@ -102,9 +102,9 @@ function textOf({ reason, ms }: Removal, nowMs: number): string {
     case 'lost':
       return `Its slot was lost in a failover ${ago}: the primary failed, and no replica was in sync. If the key existed then, it was lost too. More copies of each key prevent this.`
     case 'conflict':
-      return `It was removed ${ago}, after a partition or a pause: a primary that was deposed had written it, and values of two primaries are never merged. With partition=refuse and ack=replica, only one of them acknowledges writes.`
+      return `It was removed ${ago}, after a partition or a pause: a deposed primary had written it, and values from two primaries are never merged. With partition=refuse and ack=replica, only one of them acknowledges writes.`
     case null:
-      return `There is no trace of it: no member has removed it in the last ${durationOf(Math.max(1000, nowMs - ms))}. Either it was never written, or it was removed before.`
+      return `There is no trace of it: no member has removed it in the last ${durationOf(Math.max(1000, nowMs - ms))}. Either it was never written, or it was removed earlier.`
   }
 }
 

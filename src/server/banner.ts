@@ -38,6 +38,6 @@ export function startLines(
     ...withHttp(`  Console   ${http}/console`, `  HTTP API  ${http}/docs`),
     `  Metrics   ${admin}/metrics`,
     `  Health    ${admin}/readyz\n`,
-    ...(examples.length === 0 ? [] : ['Write and read the first key in another terminal:\n', ...examples, '']),
+    ...(examples.length === 0 ? [] : ['Write and read your first key in another terminal:\n', ...examples, '']),
   ].join('\n')
 }

@@ -124,9 +124,9 @@ for (const [text, error] of [
   ['user a -config|sett', "line 1: rule 1 of user 'a': there is no command 'config|sett'"],
   [
     'user a db=0',
-    "line 1: rule 1 of user 'a': a user cannot be limited to some databases: use patterns of keys instead",
+    "line 1: rule 1 of user 'a': a user cannot be restricted to specific databases: use key patterns instead",
   ],
-  ['user a #SECRET', "line 1: rule 1 of user 'a': a password hash has 64 hexadecimal digits in lower case"],
+  ['user a #SECRET', "line 1: rule 1 of user 'a': a password hash must be 64 lowercase hexadecimal digits"],
   ['user a <SECRET', "line 1: rule 1 of user 'a': the user does not have this password"],
   ['user a >SOME SECRET', "line 1: rule 2 of user 'a': there is no such rule"],
 ] as const) {

@@ -71,7 +71,7 @@ test('conditions and TTLs are sent with SET', () =>
     assert.is(await client.set('k', '1', { ifAbsent: true, ttlMs: 5000 }), true)
     assert.is(await client.set('k', '2', { ifAbsent: true }), false)
     assert.equal(server.heard, ['1 SET k 1 XX', '1 SET k 1 PX 5000 NX', '1 SET k 2 NX'])
-    assert.match((await errorOf(client.set('k', '1', { ifAbsent: true, ifPresent: true }))).message, 'exclude')
+    assert.match((await errorOf(client.set('k', '1', { ifAbsent: true, ifPresent: true }))).message, 'exclusive')
     for (const ttlMs of [0, -1, 1.5, Number.NaN])
       assert.instance(await errorOf(client.set('k', '1', { ttlMs })), RangeError)
     assert.is(server.heard.length, 3)
@@ -85,7 +85,7 @@ test('a write with ifVersion needs an unchanged key', () =>
     assert.is(await client.set('k', '2', { ifVersion }), true)
     assert.is(await client.setJson('k', 3, { ifVersion }), false)
     assert.is(await client.getText('k'), '2')
-    assert.match((await errorOf(client.set('k', '1', { ifAbsent: true, ifVersion }))).message, 'exclude')
+    assert.match((await errorOf(client.set('k', '1', { ifAbsent: true, ifVersion }))).message, 'mutually exclusive')
   }))
 
 test('updateJson repeats the change if another client has written the key, and keeps the TTL', () =>

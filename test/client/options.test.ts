@@ -76,7 +76,7 @@ test('invalid numbers and contradictions are rejected with a message', () => {
     [{ addresses: ['rediss://a', 'b'] }, /either all addresses begin with rediss:\/\/, or none/],
     [{ near: ['a', 'ab'] }, /none of which begins with another/],
     [{ near: [''] }, /prefixes/],
-    [{ near: ['a'], maxStaleMs: 5 }, /near and maxStaleMs exclude/],
+    [{ near: ['a'], maxStaleMs: 5 }, /near and maxStaleMs are mutually exclusive/],
     [{ ack: 'some' as 'all' }, /ack is some, but must be one of local, replica, all/],
   ]
   for (const [options, message] of wrong) assert.throws(() => readOptions(options), message)

@@ -150,7 +150,7 @@ test('keys come from one source, and memberVerify=off needs none', () => {
   const keys = ['--member-keys', Buffer.alloc(16).toString('base64')]
   assert.is(
     refusal([...keys, '--member-keys-file', '/keys']),
-    'memberKeys and memberKeysFile are both given: give one of them',
+    'memberKeys and memberKeysFile are both set: set only one',
   )
   assert.is(refusal(['--member-verify', 'off']), 'taken')
   assert.is(refusal([...keys, '--member-verify', 'off']), 'taken')
@@ -162,15 +162,15 @@ test('TLS requires a certificate with its key, and client certificates a CA', ()
   const { tls, httpTls, respTls } = read([...files, '--http-tls', 'off'])
   assert.equal([tls, httpTls, respTls], ['require', 'off', 'require'])
   assert.is(read([...files, '--tls', 'allow']).grpcTls, 'allow')
-  assert.is(refusal(files.slice(2)), 'tlsCertFile and tlsKeyFile must be given together')
-  assert.is(refusal(['--resp-tls', 'allow']), 'respTls is "allow", but tlsCertFile is not given')
-  assert.is(refusal([...files, '--tls-clients', 'optional']), 'tlsClients is "optional", but tlsCaFile is not given')
-  assert.is(refusal([...files, '--tls-ca-file', '/ca.crt']), 'tlsClients is "none", but tlsCaFile is given')
+  assert.is(refusal(files.slice(2)), 'tlsCertFile and tlsKeyFile must be set together')
+  assert.is(refusal(['--resp-tls', 'allow']), 'respTls is "allow", but tlsCertFile is not set')
+  assert.is(refusal([...files, '--tls-clients', 'optional']), 'tlsClients is "optional", but tlsCaFile is not set')
+  assert.is(refusal([...files, '--tls-ca-file', '/ca.crt']), 'tlsClients is "none", but tlsCaFile is set')
 })
 
 test('dnsName requires discovery by DNS, and vice versa', () => {
-  assert.is(refusal(['--discovery', 'dns']), 'discovery is "dns", but dnsName is not given')
-  assert.is(refusal(['--dns-name', 'jackdaw']), 'discovery is "none", but dnsName is given: it is for discovery "dns"')
+  assert.is(refusal(['--discovery', 'dns']), 'discovery is "dns", but dnsName is not set')
+  assert.is(refusal(['--dns-name', 'jackdaw']), 'discovery is "none", but dnsName is set: it is for discovery "dns"')
   assert.is(
     refusal(['--discovery', 'dns', '--dns-name', '_gossip._udp.jackdaw-peers.default.svc.cluster.local']),
     'taken',
@@ -328,11 +328,11 @@ test('contradicting options are rejected', () => {
     [['--ack', 'replica', '--replicas', '0'], 'ack is "replica", but replicas is 0'],
     [['--discovery', 'static'], 'discovery is "static", but seeds is empty'],
     [['--discovery', 'none', '--seeds', 'a=b:1'], 'discovery is "none", but seeds has 1'],
-    [['--discovery', 'kubernetes'], 'kubernetesNamespace is not given'],
-    [[...kubernetes, '--name=cache'], 'kubernetesStatefulSet is not given'],
-    [['--kubernetes-service-label=serves'], 'kubernetesServiceLabel is given'],
+    [['--discovery', 'kubernetes'], 'kubernetesNamespace is not set'],
+    [[...kubernetes, '--name=cache'], 'kubernetesStatefulSet is not set'],
+    [['--kubernetes-service-label=serves'], 'kubernetesServiceLabel is set'],
     [['--moving-address=jackdaw:70000'], 'its port must be from 1 to 65535'],
-    [['--kubernetes-primary-label=leads'], 'kubernetesPrimaryLabel is given'],
+    [['--kubernetes-primary-label=leads'], 'kubernetesPrimaryLabel is set'],
     [
       ['--max-value-bytes', '17MiB'],
       'maxBodyBytes is 23068672, but a value of maxValueBytes, which is 17825792, must fit into it as base64',
@@ -363,7 +363,7 @@ test('contradicting options are rejected', () => {
   )
   assert.match(
     refusal([...kubernetes, '--kubernetes-stateful-set', 's', '--host=*'], {}, { addresses: [] }),
-    'advertiseHost is not given',
+    'advertiseHost is not set',
   )
   assert.is(refusal([...kubernetes, '--kubernetes-stateful-set', 's']), 'taken')
   assert.is(refusal(['--http-port', '0', '--gossip-port', '0', '--peer-port', '0', '--admin-port', '0']), 'taken')

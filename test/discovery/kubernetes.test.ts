@@ -645,7 +645,7 @@ scenario('the token is read from its file, and a missing file is an error with r
 })
 
 test('outside a cluster, the in-cluster configuration throws', () => {
-  assert.throws(() => inClusterSource(), /the Kubernetes API is not known/)
+  assert.throws(() => inClusterSource(), /the Kubernetes API address is unknown/)
 })
 
 test.run()

@@ -20,8 +20,8 @@ test('a terminal gets commands that work, and a log without JSON', async () => {
       () => output.includes('GET greeting') && /^\d\d:\d\d:\d\d info +listening .*http=\d+/m.test(output),
       'the lines',
     )
-    const printed = output.match(/curl .*/g)?.map((command) => execSync(command, { stdio: 'pipe' }).toString().trim())
-    assert.equal(printed, ['{"set":1}', '"hello"'])
+    const printed = output.match(/curl .*/g)?.map((command) => execSync(command, { stdio: 'pipe' }).toString())
+    assert.equal(printed, ['{"set":1}\n', '"hello"\n'])
     for (const [url] of output.matchAll(/(?<= {2})http:\S+/g)) assert.is((await fetch(url)).status, 200, url)
   } finally {
     member.child.stdin?.write('\x03')

@@ -136,7 +136,7 @@ test('New key creates a key, and does not replace one', async ({ browser, url, m
   await browser.type('[name=key]', 'cart:2')
   await browser.type('[name=value]', 'typed')
   await browser.click('dialog[open] .main')
-  await browser.until('document.querySelector("dialog[open] .bad").innerText.includes("exists already")')
+  await browser.until('document.querySelector("dialog[open] .bad").innerText.includes("already exists")')
   assert.equal(await violations(browser), [])
   await browser.type('[name=key]', 'made/here')
   await browser.click('dialog[open] .main')

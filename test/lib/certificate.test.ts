@@ -39,9 +39,9 @@ test('a certificate with its key is valid for its period', () => {
 })
 
 test('files that do not fit together or are no PEM are rejected without their content', () => {
-  assert.is(refusal([web.cert, other.key]), 'the key does not belong to the certificate')
+  assert.is(refusal([web.cert, other.key]), 'the key does not match the certificate')
   assert.is(refusal([web.key, web.key]), 'the certificate file has no certificate in PEM')
-  assert.is(refusal([web.cert, 'hunter2']), 'the key file has no private key in PEM, or one with a passphrase')
+  assert.is(refusal([web.cert, 'hunter2']), 'the key file has no unencrypted PEM private key')
   assert.is(refusal([web.cert, web.key, '']), 'the CA file has no certificate in PEM')
 })
 
@@ -51,7 +51,7 @@ test('a chain is valid as long as all its certificates, and a CA file as long as
     for (const [b, second] of ofDays) {
       for (const [files, days, error] of [
         [[web.cert + first + second, web.key], Math.min(a, b), /^intermediate certificate \d expired on /],
-        [[web.cert, web.key, first + second], Math.max(a, b), /^the CA file has no certificate that is valid now/],
+        [[web.cert, web.key, first + second], Math.max(a, b), /^the CA file has no currently valid certificate/],
       ] as const) {
         assert.is(Math.round((parseCertificate(files, Date.now()).expiresMs - Date.now()) / DAY_MS), days)
         assert.is(refusal(files, days - 1), 'valid')
@@ -65,8 +65,8 @@ test('a file that ends within a certificate is rejected', () => {
   const lines = other.cert.trim().split('\n')
   for (let count = 1; count < lines.length; count++) {
     const cut = `${web.cert}${lines.slice(0, count).join('\n')}\n`
-    assert.is(refusal([cut, web.key]), 'certificate 2 of the certificate file is damaged or not complete')
-    assert.is(refusal([web.cert, web.key, cut]), 'certificate 2 of the CA file is damaged or not complete')
+    assert.is(refusal([cut, web.key]), 'certificate 2 of the certificate file is corrupt or incomplete')
+    assert.is(refusal([web.cert, web.key, cut]), 'certificate 2 of the CA file is corrupt or incomplete')
   }
 })
 

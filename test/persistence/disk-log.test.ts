@@ -328,7 +328,7 @@ test('data of another member is refused', async () => {
   } catch (error) {
     assert.is(
       (error as Error).message,
-      "the data belongs to the member 'm', not to 'other': set the name, or use another folder",
+      "the data belongs to the member 'm', not to 'other': set the name, or use another directory",
     )
   }
   const unsharded = new Recovery(store, clock).run(disk, { clusterId: 'c', name: 'm', unshardedDatabases: 1 })

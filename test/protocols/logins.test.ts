@@ -154,7 +154,7 @@ test('every text command needs a login, except AUTH and EXIT', () =>
     async ({ client }) => {
       client.send('GET k\nSET k v\nDELETE k\nKEYS\nFLUSH\nPING\nAUTH wrong\nAUTH web-password\nEXIT\n')
       const required = 'ERROR: A login is required'
-      const wrong = 'ERROR: The user name or the password is wrong'
+      const wrong = 'ERROR: Invalid username or password'
       assert.equal(await client.lines(9), [...Array.from({ length: 6 }, () => required), wrong, wrong, 'Goodbye!'])
     },
     new FakeCache(),
@@ -269,7 +269,7 @@ test('a text connection logs in with AUTH, and keeps its login after a failed at
         "ERROR: The user 'web' may not use this key",
         'session:1',
         "ERROR: The user 'web' may not run 'flushall'",
-        'ERROR: The user name or the password is wrong',
+        'ERROR: Invalid username or password',
         'v',
       ])
     },

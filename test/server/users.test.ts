@@ -84,7 +84,7 @@ test('an ACL file with an error, or a file without a password, prevents the star
   for (const [given, text, error] of [
     [{ aclFile: path }, 'user web on\nuser web', 'line 2'],
     [{ passwordFile: path }, '\n', 'the password is empty'],
-    [{ passwordFile: path }, 'new\nold nopass\n', 'white space'],
+    [{ passwordFile: path }, 'new\nold nopass\n', 'whitespace'],
   ] as const) {
     writeFileSync(path, text)
     const thrown = await openAccess({ ...NOTHING, ...given }, new FakeClock(), SILENT).catch((reason: Error) => reason)

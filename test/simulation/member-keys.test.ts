@@ -94,7 +94,7 @@ for (const [index, [what, before, after]] of MISTAKES.entries()) {
       }
     })
     run.clock.advance(60_000)
-    assert.match(run.instance(last).node.ready().reason, /^another member has no member key, or other ones; /)
+    assert.match(run.instance(last).node.ready().reason, /^another member has different member keys, or none; /)
     keyed.next = { keys: before, verifies: before.length > 0 }
     run.stop(last, () => run.start(last))
     run.clock.advance(30_000)

@@ -92,7 +92,7 @@ test('the wait ends when the grace period is just enough for the stop', () => {
   assert.equal(leaving(run), [])
   run.clock.advance(NEWS_MS)
   assert.equal(leaving(run), [2])
-  assert.match(log.join('\n'), 'although other pods are away {"pods":["jackdaw-0"]}')
+  assert.match(log.join('\n'), 'although other pods are down {"pods":["jackdaw-0"]}')
   run.close()
 })
 

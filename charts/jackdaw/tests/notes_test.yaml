@@ -38,7 +38,7 @@ tests:
     set:
       autoscaling.enabled: true
     asserts:
-      - matchRegexRaw: { pattern: 'more pods will hardly serve more requests' }
+      - matchRegexRaw: { pattern: 'more pods add little throughput' }
       - notMatchRegexRaw: { pattern: 'adds pods above' }
   - it: does not say so if every pod answers all reads
     values: [../ci/read-heavy-values.yaml]
@@ -51,7 +51,7 @@ tests:
       autoscaling: { enabled: true, targetCPUUtilizationPercentage: 70 }
       options.unshardedDatabases: all
     asserts:
-      - matchRegexRaw: { pattern: 'More pods will not serve more' }
+      - matchRegexRaw: { pattern: 'More pods will not add throughput' }
       - matchRegexRaw: { pattern: 'adds pods above 175m of CPU' }
   - it: warns if there are fewer pods than copies
     set:

@@ -30,7 +30,7 @@ tests:
       stop.terminationGracePeriodSeconds: 44
     asserts:
       - failedTemplate:
-          errorMessage: "stop.terminationGracePeriodSeconds is 44, but a stop needs 45: the sum of preStopSeconds, timeoutMs and 5 s"
+          errorMessage: "stop.terminationGracePeriodSeconds is 44, but shutdown needs 45: the sum of preStopSeconds, timeoutMs and 5 s"
   - it: restarts a pod only after 90 s without a response
     asserts:
       - isSubset:

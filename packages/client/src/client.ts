@@ -190,7 +190,7 @@ export class JackdawClient {
     if (ifPresent) condition.push('XX')
     if (ifVersion !== undefined) condition.push('IFVERSION', ifVersion)
     if (Number(ifAbsent) + Number(ifPresent) + Number(ifVersion !== undefined) > 1)
-      throw new TypeError('ifAbsent, ifPresent and ifVersion exclude each other')
+      throw new TypeError('ifAbsent, ifPresent and ifVersion are mutually exclusive')
     const command = [json ? 'SETJSON' : 'SET', key, value, ...expiryWords(ttlMs), ...condition, ...tagWords(tags)]
     return (await this.#write(key, command, condition.length > 0 ? 'once' : 'repeatable', call)) !== null
   }

@@ -183,7 +183,7 @@ export function readOptions(options: ClientOptions): Settings {
   }
   // The near cache must read from primaries. A lagging replica could return an old value after the
   // invalidation for it has arrived, and that value would then stay cached.
-  if (near.length > 0 && maxStaleMs) throw new RangeError('near and maxStaleMs exclude each other')
+  if (near.length > 0 && maxStaleMs) throw new RangeError('near and maxStaleMs are mutually exclusive')
   const limitMs = maxStaleMs ?? (near.length > 0 ? 0 : null)
   if (typeof zone !== 'string') throw new TypeError('zone must be a string')
   const url = settingsOfUrls(addresses)
@@ -278,7 +278,7 @@ export function checkTags<T>(tags: readonly T[]): readonly T[] {
   if (!Array.isArray(tags) || tags.some((tag) => typeof tag !== 'string' && !(tag instanceof Uint8Array)))
     throw new TypeError('tags must be an array of strings or Uint8Arrays')
   if (tags.length > MAX_TAGS || tags.some((tag) => tag.length === 0 || Buffer.byteLength(tag) > MAX_TAG_BYTES))
-    throw new RangeError(`there can be ${MAX_TAGS} tags of 1 to ${MAX_TAG_BYTES} bytes each`)
+    throw new RangeError(`there can be up to ${MAX_TAGS} tags of 1 to ${MAX_TAG_BYTES} bytes each`)
   return tags
 }
 

@@ -62,7 +62,7 @@ export function encodeCommands(commands: readonly (readonly Argument[])[]): Payl
   let longestBytes = 0
   const words: { word: string | Uint8Array; length: number }[] = []
   for (const command of commands) {
-    if (command.length === 0) throw new TypeError('a command needs at least its name')
+    if (command.length === 0) throw new TypeError('a command must not be empty')
     bytes += headBytes(command.length)
     const frameBytes = isRestore(command[0]) ? DUMP_FRAME_BYTES : 0
     for (const argument of command) {
@@ -173,7 +173,7 @@ export class ReplyDecoder {
     if (this.#filled === bulk.length) {
       const end = bulk.length - LINE_END_BYTES
       if (bulk[end] !== CR || bulk[end + 1] !== LF)
-        throw new ProtocolError('the server sent a longer value than announced')
+        throw new ProtocolError('the server sent a value longer than its declared length')
       this.#bulk = null
       this.#emit(bulk.subarray(0, end))
     }

@@ -63,7 +63,7 @@ export function keyPath(route: '/explain' | '/v1', database: number, key: string
   if (key === '.' || key === '..' || path === '/v1/ping' || path === '/v1/readiness') {
     throw new ApiError(
       400,
-      `The console cannot read this key, because ${path} is another route. Use redis-cli or the command jackdaw.`,
+      `The console cannot read this key, because ${path} is another route. Use redis-cli or the jackdaw CLI.`,
     )
   }
   return `${path}?database=${database}`

@@ -153,7 +153,7 @@ export function Charts({
       </header>
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: arrow keys move the time */}
       {/* biome-ignore lint/a11y/useSemanticElements: a group of images */}
-      <div class="charts" tabIndex={0} role="group" aria-label="Charts. Arrow keys move the time." onKeyDown={move}>
+      <div class="charts" tabIndex={0} role="group" aria-label="Charts. Arrow keys move the cursor." onKeyDown={move}>
         {MEASURES.map((measure) => {
           const lines = byMember
             ? members.map(({ name }) => ({

@@ -55,7 +55,7 @@ export function DeleteAll({ database, prefix, found, onDeleted }: DeleteAllProps
       dialog.current?.close()
       onDeleted()
     } catch (failure) {
-      setError(`${(failure as ApiError).message} The keys that are left can be deleted again.`)
+      setError(`${(failure as ApiError).message} Retry to delete the remaining keys.`)
     }
     setDeleted(null)
   }
@@ -72,7 +72,7 @@ export function DeleteAll({ database, prefix, found, onDeleted }: DeleteAllProps
       <dialog ref={dialog} aria-label="Delete all of these keys?">
         <h2>Delete {total}?</h2>
         <p>
-          All keys of database {database} that start with <code>{prefix}</code>, on all members. This cannot be undone.
+          All keys in database {database} that start with <code>{prefix}</code>, on all members. This cannot be undone.
         </p>
         <ul class="mono examples">
           {keys.slice(0, EXAMPLES).map(({ key }) => (

@@ -32,13 +32,13 @@ export const REASON_NAMES: Readonly<Record<MissReason, string>> = {
  * frequent one.
  */
 const ADVICE: Readonly<Record<MissReason, string>> = {
-  evicted: 'The cache is too small for the keys that are read. Top shows which prefix fills it.',
-  expired: 'Clients read keys after their time to live.',
+  evicted: 'The working set does not fit in the cache. Top shows which prefix fills it.',
+  expired: 'Clients read keys that have expired.',
   deleted: 'Clients read keys that a client has deleted.',
   invalidated: 'Clients read keys that were invalidated. Smaller groups remove fewer keys.',
   flushed: 'Clients read keys in a database that was flushed.',
-  lost: 'A member has failed, and no complete copy of its keys was left.',
-  conflict: 'The cache is filling again after a partition or a pause. A deposed primary had written these keys.',
+  lost: 'A member failed, and no complete copy of its keys remained.',
+  conflict: 'The cache is refilling after a partition or a pause. A deposed primary had written these keys.',
   unknown: 'These keys were never written, or were removed long ago. Top lists the most frequent misses.',
 }
 
@@ -141,7 +141,7 @@ function Misses({ history }: { readonly history: History }): JSX.Element {
     <Panel title="Misses by reason" note="last 15 minutes, sampled">
       <Table
         rows={rows}
-        empty="No read has missed."
+        empty="No misses."
         columns={[
           { title: 'Reason', class: 'cut', cell: ({ reason }) => REASON_NAMES[reason] },
           { title: 'Misses', class: 'num', cell: ({ count }) => whole(count) },

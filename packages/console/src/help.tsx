@@ -9,9 +9,9 @@ const SHORTCUTS: readonly (readonly [keys: string, text: string])[] = [
   ['3 4', 'Top, Explain'],
   ['/', 'Search keys'],
   ['j k', 'Next and previous key'],
-  ['Enter', 'Open the key that was typed'],
+  ['Enter', 'Open the typed key'],
   ['m', 'Charts by member'],
-  ['← →', 'Move the time in the charts'],
+  ['← →', 'Move the chart cursor'],
   ['t', 'Theme: auto, light, dark'],
   ['?', 'This list'],
 ]

@@ -131,7 +131,7 @@ export function KeyPanel({ database, name, numbers, mayWrite, onBack, onDeleted 
         <p class="pad bad" role="alert">
           {message}{' '}
           <button type="button" class="link" onClick={reload}>
-            Load the key again
+            Reload the key
           </button>
         </p>
       )}
@@ -176,7 +176,7 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
   const expiry = useRef<HTMLDialogElement>(null)
   const { name, facts, heardMs, value } = shown
   const tags = facts.value?.tags ?? []
-  if (!mayWrite) return <span class="dim">Read-only: your login may not write.</span>
+  if (!mayWrite) return <span class="dim">Read-only: you have no write permission.</span>
   if (draft !== null) {
     const isJson = value?.kind === 'json'
     const isValid = !isJson || isJsonText(draft)

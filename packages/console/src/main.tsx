@@ -132,7 +132,7 @@ function Console(): JSX.Element {
         </div>
       </header>
       <main id="main" tabIndex={-1}>
-        {/* The other views have permissions of their own. */}
+        {/* The other views have separate permissions. */}
         {error !== null && (view === 'overview' || error.status !== 403) && (
           <Problem error={error} overview={overview} heardMs={heardMs} />
         )}
@@ -175,17 +175,17 @@ function Problem({ error, overview, heardMs }: ProblemProps): JSX.Element {
       <Icon name="bad" />
       <h1>
         {error.status === 403
-          ? 'Your login may not see the overview.'
+          ? 'You do not have permission to see the overview.'
           : isRefused
-            ? 'This page needs a login.'
+            ? 'This page requires a login.'
             : error.message}
       </h1>
       <p>
         {isRefused
-          ? `${error.message}. ${error.status === 403 ? 'Keys, Top and Explain have permissions of their own.' : 'Reload the page to log in.'}`
+          ? `${error.message}. ${error.status === 403 ? 'Keys, Top and Explain have separate permissions.' : 'Reload the page to log in.'}`
           : overview === null
-            ? 'The page tries again every second.'
-            : `The figures below are ${durationOf(Date.now() - heardMs)} old, from ${clock(overview.nowMs)} UTC. The page tries again every second.`}
+            ? 'Retrying every second.'
+            : `The figures below are ${durationOf(Date.now() - heardMs)} old, from ${clock(overview.nowMs)} UTC. Retrying every second.`}
       </p>
       <div class="roll">
         <span class="dim">Rolling update</span>

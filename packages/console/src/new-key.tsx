@@ -25,7 +25,7 @@ export function NewKey({ database, onCreated }: NewKeyProps): JSX.Element {
       onCreated(key)
     } catch (failure) {
       const { status, message } = failure as ApiError
-      setError(status === 412 ? 'This key exists already.' : message)
+      setError(status === 412 ? 'This key already exists.' : message)
     }
   }
   const open = (): void => {

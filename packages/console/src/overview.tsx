@@ -398,7 +398,7 @@ function Copies({ copies, members, numbers }: CopiesProps): JSX.Element {
       {copies.length === 0 && <p class="pad dim">Nothing is being copied.</p>}
       {isWaiting && (
         <p class="pad dim">
-          The copies begin {durationOf(REJOIN_GRACE_MS)} after the failure, unless the member returns.
+          Copying starts {durationOf(REJOIN_GRACE_MS)} after the failure, unless the member returns.
         </p>
       )}
       {copies.map(({ from, to, slots, done, leftMs }) => (
@@ -454,7 +454,7 @@ function Events({ events, nowMs }: { readonly events: readonly ShownEvent[]; rea
 function FirstKey({ respPort }: { readonly respPort: number }): JSX.Element {
   const overResp = `\nredis-cli -h ${location.hostname} -p ${respPort} SET hello world\njackdaw set hello world`
   return (
-    <Panel title="Write the first key" class="early">
+    <Panel title="Write your first key" class="early">
       <div class="pad">
         <p class="dim">There are no keys yet. Any of these writes a key:</p>
         <pre>{`curl -d '{"hello":"world"}' ${urlOf('/set')}${respPort === 0 ? '' : overResp}`}</pre>

@@ -53,7 +53,7 @@ function Reason({ protocol, command, inScript, code, reason }: RefusedCommand): 
 }
 
 function Clients({ clients }: RefusedCommand): JSX.Element {
-  if (clients.length === 0) return <span class="dim">see the row of the script</span>
+  if (clients.length === 0) return <span class="dim">see the script's row</span>
   return (
     <>
       {clients.map(({ host, name }) => (

@@ -166,7 +166,7 @@ function Memory({ report, numbers }: Props): JSX.Element {
       )}
       {list === 'prefixes' && lasting !== undefined && (
         <p class="note">
-          <Icon name="warn" /> No key of <code>{lasting.name}</code> has a TTL. They stay until they are deleted or
+          <Icon name="warn" /> No key under <code>{lasting.name}</code> has a TTL. They stay until they are deleted or
           evicted.
         </p>
       )}
@@ -179,7 +179,7 @@ function Slowest({ report: { slowest }, numbers }: Props): JSX.Element {
     <Panel title="Slowest commands" note="last 15 minutes">
       <Table
         rows={slowest}
-        empty="No command was slow."
+        empty="No slow commands."
         columns={[
           { title: 'UTC', class: 'dim small', cell: ({ atMs }) => clock(atMs) },
           {

@@ -42,7 +42,7 @@ export async function writeWhole(path: string, lines: AsyncIterable<string>, pre
     await pipeline([Readable.from(lines, { highWaterMark: 1 }), ...compressor, file])
     const hasPrevious = ((await stat(previous).catch(() => null))?.size ?? 0) > 0
     if (hasPrevious && (await isEmptyExport(partial)) && !(await isEmptyExport(previous)))
-      throw new UsageError(`there are no entries, so nothing was written: ${previous} stays the last backup`)
+      throw new UsageError(`there are no entries, so nothing was written: ${previous} remains the latest backup`)
     await rename(partial, path)
   } catch (error) {
     await rm(partial, { force: true })
@@ -146,7 +146,7 @@ async function* through(chunks: AsyncIterable<Buffer>, decompressor: Duplex): As
     yield* decompressor
   } catch (error) {
     if (error instanceof Error && 'errno' in error && !('syscall' in error))
-      throw new UsageError(`the file is damaged or ends early: ${error.message}`)
+      throw new UsageError(`the file is corrupt or truncated: ${error.message}`)
     throw error
   }
 }

@@ -48,6 +48,5 @@ async function* readExport(chunks: AsyncIterable<Buffer>): AsyncGenerator<DumpEn
     entries = 0
   }
   if (isEmpty) throw new UsageError('the input is empty: the export has failed, or `kubectl exec` lacks -i')
-  if (hasBegun)
-    throw new UsageError('the end of the export is missing: it was interrupted, and has only some of the entries')
+  if (hasBegun) throw new UsageError('the end of the export is missing: it was interrupted and is incomplete')
 }

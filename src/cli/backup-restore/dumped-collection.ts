@@ -85,7 +85,7 @@ function compact(read: typeof readListpack, width = 1, itemOf = (words: Buffer[]
   return function* (reader) {
     const words: Buffer[] = []
     read(string(reader), (bytes, start, end) => words.push(bytes.subarray(start, end)))
-    if (words.length % width !== 0) throw new MalformedError('its last item is not complete')
+    if (words.length % width !== 0) throw new MalformedError('its last item is incomplete')
     for (let at = 0; at < words.length; at += width) yield itemOf(words.slice(at, at + width))
   }
 }

@@ -55,7 +55,7 @@ export async function exportCluster(openClient: OpenClient, onLoss: OnLoss): Pro
 }
 
 function slotsMove(): ServerError {
-  return new ServerError('CLUSTER slots are moving, so keys could be missed: repeat the export afterwards')
+  return new ServerError('CLUSTER slots are moving, so keys could be missed: retry the export afterwards')
 }
 
 function slotsIn(range: string): number {

@@ -157,7 +157,7 @@ class RdbFile {
     else if (operation === FREQUENCY) await input.skip(1)
     else if (operation === MODULE_DATA) {
       await this.#skipModule()
-      this.#onLoss({ reason: 'data of a module are not imported' })
+      this.#onLoss({ reason: 'module data is not imported' })
     } else throw this.#unknown(operation)
   }
 
@@ -194,7 +194,7 @@ class RdbFile {
 
   #unknown(part: number): UsageError {
     return new UsageError(
-      `the RDB file has version ${this.#version} and a part of the unknown type ${part}: export the entries from the running server instead`,
+      `the RDB file has version ${this.#version} and a section of unknown type ${part}: export the entries from the running server instead`,
     )
   }
 
@@ -243,7 +243,7 @@ class RdbFile {
       else if (code === 3) await input.skip(4)
       else if (code === 4) await input.skip(8)
       else if (code === 5) await input.skipStrings(1)
-      else throw new MalformedError(`a module has data of the unknown type ${code}`)
+      else throw new MalformedError(`a module has data of unknown type ${code}`)
     }
   }
 

@@ -62,7 +62,7 @@ export class SignedExchanges implements ExchangeTransport {
       if (proven || (!this.#ring.verifies && content.length > 0)) done(null, content)
       else {
         this.#rejectedMs = this.#clock.now()
-        done(new Error('the response bears no code of a key that is known here'), null)
+        done(new Error('the response is not signed with a known key'), null)
       }
     })
   }

@@ -35,7 +35,7 @@ const REFUSALS: Readonly<Record<WriteRefusalCause, readonly [reason: string, tex
   memory: ['the memory is full', `Keys cannot be evicted. Reads and deletions work. ${MEMORY_CURE}`],
   volume: [
     'a volume is full or failing',
-    'Reads work. Expand or repair the volume. Writes then work again without a restart.',
+    'Reads work. Expand or repair the volume. Writes then resume without a restart.',
   ],
   members: [
     'too few members are reachable',
@@ -67,7 +67,7 @@ export function concernsOf({ members, refusedWrites, overloaded, nodeRisks, wait
   }
   const failing = members.filter(({ volume }) => volume?.isFailing).map(({ name }) => name)
   if (failing.length > 0) {
-    const title = `Changes do not reach the ${failing.length === 1 ? 'volume' : 'volumes'} of ${listOf(failing)}.`
+    const title = `Changes are not reaching the ${failing.length === 1 ? 'volume' : 'volumes'} of ${listOf(failing)}.`
     add('warn', title, 'The log says why. Expand or repair the volume.')
   }
   const volume = fullest(members, (member) => member.volume?.usedShare ?? 0)
@@ -99,7 +99,7 @@ function nodeConcern({ node, members, effect }: NodeRisk): Concern {
     title: `The loss of node ${node} would ${effect === 'keys' ? 'lose keys' : 'stop writes'}.`,
     text:
       members.length === 1
-        ? 'Too few other pods run. If a pod is pending, uncordon or add a node. Otherwise run three pods.'
+        ? 'Too few other pods are running. If a pod is pending, uncordon or add a node. Otherwise run three pods.'
         : `${listOf(members)} run there. Uncordon or add a node, and then delete one of these pods, so that it moves. ` +
           'To keep pods apart, set topologySpread.whenUnsatisfiable=DoNotSchedule.',
   }

@@ -155,8 +155,8 @@ function sentenceOf(
       return `${names} took over ${slots} of ${failure.member} within ${durationOf(Math.max(NOTICE_MS, untilMs - failure.ms))}. Writes of the last milliseconds before the failure may be lost.`
     }
     case 'lost':
-      if (!isSharded) return `${names} found no replica in sync. Keys may be missing.`
-      return `${names} found no replica in sync for ${slots}. Keys of these slots are missing.`
+      if (!isSharded) return `${names} found no in-sync replica. Keys may be missing.`
+      return `${names} found no in-sync replica for ${slots}. Keys of these slots are missing.`
     case 'transferred':
       return `${names} transferred ${slots} to other members.`
     case 'primary':

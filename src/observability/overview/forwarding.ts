@@ -43,7 +43,7 @@ export function forwardingOf(input: ForwardingInput): Forwarding | null {
 function adviceOf({ maxStaleMs, replicas, members, isSharded, primaryService }: ForwardingInput): string {
   if (!isSharded)
     return `Connect clients to the primary${primaryService === null ? '' : `: use the Service ${primaryService}`}.`
-  if (maxStaleMs === 0) return 'If reads may be a moment old, set maxStaleMs, so that replicas answer them.'
+  if (maxStaleMs === 0) return 'If slightly stale reads are acceptable, set maxStaleMs, so that replicas answer them.'
   if (replicas + 1 < members)
     return 'If all keys fit into each member, keep a copy on each: replicas=all, or copies=all in the chart.'
   return 'Writes need the primary. The Node.js client and Redis Cluster clients send them there directly.'

@@ -30,13 +30,14 @@ export function unshardedSummary(
     const update = no('keys are not served')
     if (awaited.length > 0)
       return { level: 'bad', title: `All keys wait for ${listOf(awaited)}.`, text: TAKEOVER_TEXT, update }
-    const text = 'Requests wait, and then fail. A start or a failover takes a few seconds, if enough members run.'
+    const text =
+      'Requests wait, and then fail. A start or a failover takes a few seconds, if enough members are running.'
     return { level: 'bad', title: 'No member is the primary.', text, update }
   }
   const replicas = members.filter(({ role }) => role === 'replica').map(({ name }) => name)
   const text =
     replicas.length === 0
-      ? `Only ${primary.name} has all keys. They are not served while it is away.`
+      ? `Only ${primary.name} has all keys. They are unavailable while it is down.`
       : `${listOf(replicas)} ${replicas.length === 1 ? 'has' : 'have'} a copy of every key.`
   const unwell = members.filter(({ state, role }) => state !== 'ready' || role === 'out_of_sync')
   if (unwell.length > 0) {

@@ -116,7 +116,7 @@ function unevenFill(members: readonly ShownMember[]): Partial<Summary> {
   if (!least || !most || most.share < NEARLY_FULL_SHARE || 2 * least.share >= most.share) return {}
   return {
     level: 'warn',
-    title: 'Every key is served, but the members are filled unevenly.',
+    title: 'Every key is served, but memory use is uneven.',
     text:
       `${most.name} is ${Math.round(100 * most.share)} % full, but ${least.name} only ${Math.round(100 * least.share)} %. A full member evicts keys or refuses writes. ` +
       'Keys with the same hash tag, or of a database that is not sharded, stay together. Top shows the memory by prefix.',
@@ -151,7 +151,7 @@ function summaryOf(facts: Facts, awaited: readonly string[]): Summary {
   }
   if (unserved === total) {
     const text =
-      'The members look for each other, and then divide the slots. This takes a few seconds, or 30 s if a member is missing.'
+      'The members are discovering each other and dividing the slots. This takes a few seconds, or 30 s if a member is missing.'
     return { level: 'warn', title: 'The cache is starting.', text, update: no('no slot is served yet') }
   }
   if (unserved > 0) {

@@ -213,7 +213,7 @@ export function readTtlMs(sent: Long): number {
   if (ttlMs < 1 || ttlMs > MAX_TTL_MS) {
     throw new CacheError(
       'TTL_INVALID',
-      'ttl_ms must be at least 1 and at most ten years (315360000000); leave it out for none',
+      'ttl_ms must be at least 1 and at most ten years (315360000000); omit it for none',
     )
   }
   return ttlMs

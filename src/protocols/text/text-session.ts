@@ -225,7 +225,7 @@ export class TextSession implements FlowConnection, Requester {
   #failLateLine(): void {
     this.#context.counters.timeoutsTotal++
     this.#command.name = 'other'
-    this.#error('The line did not end in time', 'REQUEST_TIMEOUT')
+    this.#error('Timed out waiting for the end of the line', 'REQUEST_TIMEOUT')
     this.end()
   }
 

@@ -346,7 +346,7 @@ export class MemoryPressure {
     this.#loggedMs = clock.now()
     logger.warn(
       { freeBytes: store.freeBytes },
-      'no memory for some replicas, and nothing may be evicted for them: their slots have a copy less',
+      'no memory for some replicas, and nothing may be evicted for them: their slots have one fewer copy',
     )
   }
 }

@@ -741,6 +741,6 @@ const WAITS_FOR_COPY =
 const NEEDS_TAKEOVER =
   'slots wait for a takeover, because the volumes of these members are new, old or have a gap: bring the volumes back, or accept the loss with CLUSTER FAILOVER TAKEOVER'
 const NO_MAJORITY =
-  'no majority, so nothing was taken over: start the absent members, or delete their pods by force if their nodes are off'
+  'no majority, so nothing was taken over: start the absent members, or force-delete their pods if their nodes are off'
 const NOT_JOINED = 'this member cannot take slots now, so nothing was taken over: its /readyz has the reason'
 const LOST = 'no complete and current copy of these slots is left: entries or their latest writes may be lost'

@@ -232,7 +232,7 @@ export class OldCopies {
     this.returning.delete(slot)
     if (error === null) table.copyRestored(slot, (this.#copies.get(slot) as Copy).term, true)
     else {
-      logger.error({ slot, error: error.message }, 'the old copy of a slot could not be put back, and is lost')
+      logger.error({ slot, error: error.message }, 'the old copy of a slot could not be restored, and is lost')
       discards.begin(slot)
     }
     this.release(slot)

@@ -48,7 +48,7 @@ export function registerSizeMetrics(
   )
   metrics.gauge(
     'jackdaw_container_memory_limit_bytes',
-    'Present memory limit of the container. Absent without a limit.',
+    'Current container memory limit. Absent without a limit.',
     () => (size.containerLimitBytes === null ? [] : [{ labels: {}, value: size.containerLimitBytes }]),
   )
 }
@@ -86,7 +86,7 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
     'Entries that this member has evicted as their primary. Its replicas do not count them.',
     ({ store }) => store.evictedTotal,
   )
-  counter('expired_total', 'Entries removed because their time to live was over.', ({ store }) => store.expiredTotal)
+  counter('expired_total', 'Entries removed because their time to live ran out.', ({ store }) => store.expiredTotal)
 
   metrics.gauge(
     'jackdaw_members',

@@ -60,7 +60,7 @@ test('set writes only if the key still has the version that get printed', () =>
     await cli('set k 1')
     const { version } = JSON.parse((await cli('get k --json'))[1])
     assert.equal(await cli(`set k 2 --if-version ${version}`), [0, '', ''])
-    assert.equal(await cli(`set k 3 --if-version ${version}`), [1, '', '`k` has another version\n'])
+    assert.equal(await cli(`set k 3 --if-version ${version}`), [1, '', '`k` has a different version\n'])
     assert.is((await cli(`set k 3 --if-version ${version} --if-absent`))[0], 2)
   }))
 

@@ -152,7 +152,7 @@ test('types that Jackdaw does not have are skipped and named', async () => {
   assert.is(typeNameOf(entry?.value as Buffer), 'a module value')
   assert.match(
     String(await read(fileOf('REDIS0099', '63'))),
-    'the RDB file has version 99 and a part of the unknown type 99',
+    'the RDB file has version 99 and a section of unknown type 99',
   )
 })
 

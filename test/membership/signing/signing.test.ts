@@ -184,7 +184,7 @@ test('a request and its response are accepted with the same key', () => {
 })
 
 test('a request with another key gets an empty response, which says that the keys differ', () => {
-  assert.match(exchanges(ring([OLD]), ring([NEW])).ask(), /^error: the response bears no code/)
+  assert.match(exchanges(ring([OLD]), ring([NEW])).ask(), /^error: the response is not signed/)
 })
 
 test('a changed or truncated response fails the exchange', () => {
@@ -195,7 +195,7 @@ test('a changed or truncated response fails the exchange', () => {
     (bytes: Buffer) => Buffer.concat([Buffer.from('x'), bytes.subarray(1)]),
   ]) {
     loop.responseChanged = changed
-    assert.match(ask(), /^error: the response bears no code/)
+    assert.match(ask(), /^error: the response is not signed/)
   }
   assert.is(forged(), 3)
 })
@@ -205,7 +205,7 @@ test('a recorded response is not accepted for a later request with the same cont
   assert.is(ask(), 're: a packet')
   const recorded = loop.responses[0] as Buffer
   loop.responseChanged = () => recorded
-  assert.match(ask(), /^error: the response bears no code/)
+  assert.match(ask(), /^error: the response is not signed/)
 })
 
 test('without verification, members with and without keys can exchange in both directions', () => {

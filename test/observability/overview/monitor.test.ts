@@ -168,7 +168,7 @@ test('an event says so if a failover has lost keys', () => {
     texts = textsOf(overview)
   })
   members.clock.advance(3000)
-  assert.match(texts, /found no replica in sync for [\d,]+ slots/)
+  assert.match(texts, /found no in-sync replica for [\d,]+ slots/)
   monitor.close()
   members.close()
 })
@@ -266,7 +266,7 @@ test('a failing volume is reported as refused writes in a store, but not in a ca
   for (needsMajority of [true, false]) monitor.overview(0, ({ verdict }) => titles.push(verdict.title))
   assert.equal(titles, [
     'Writes are refused: a volume is full or failing.',
-    'Changes do not reach the volume of jackdaw-0.',
+    'Changes are not reaching the volume of jackdaw-0.',
   ])
   members.close()
 })

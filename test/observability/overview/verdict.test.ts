@@ -168,7 +168,7 @@ test('a nearly full member beside an empty one is a warning, unless no database 
   const filled = (...all: number[]) => all.map((bytes, i) => ({ ...member(`m${i}`), bytes, maxBytes: 100 }))
   assert.equal(summary({ members: filled(90, 90, 5) }).slice(0, 3), [
     'warn',
-    'Every key is served, but the members are filled unevenly.',
+    'Every key is served, but memory use is uneven.',
     true,
   ])
   for (const input of [
@@ -201,7 +201,7 @@ test('protected memory and volumes get a warning from 80 %, also at a replica', 
     'bad: The usable memory of b is 100 % full.',
   )
   assert.is(headline(store({}, volume(0.8))), 'warn: The volume of b is 80 % full.')
-  assert.is(headline(store({}, volume(0.1, true))), 'warn: Changes do not reach the volume of b.')
+  assert.is(headline(store({}, volume(0.1, true))), 'warn: Changes are not reaching the volume of b.')
   assert.is(summary(store({}, volume(0.1, true)))[3], 'Do not start')
 })
 

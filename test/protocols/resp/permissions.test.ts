@@ -223,7 +223,7 @@ test('ACL LOG counts equal refusals', async () => {
 test('users cannot be changed by a command', async () => {
   const { client } = await start()
   const one = await client()
-  const refused = '-ERR the users of all members are in the ACL file (option aclFile): change it there\r\n'
+  const refused = '-ERR users are defined in the ACL file (the aclFile option): edit that file\r\n'
   await one.ask('ACL SETUSER a on\nACL DELUSER a\nACL SAVE', refused + refused + refused)
   await one.ask('ACL LOAD', '-ERR there is no ACL file: set the aclFile option\r\n')
 })

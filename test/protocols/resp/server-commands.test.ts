@@ -293,7 +293,7 @@ test('commands that only Redis has get an error that says so', async () => {
     await client.ask(`${command} a`, `-ERR unknown command '${command}': Jackdaw does not support ${feature}\r\n`)
   await client.ask(
     'SENTINEL masters',
-    "-ERR unknown command 'SENTINEL': Jackdaw needs no Sentinel, connect to it as to a single server\r\n",
+    "-ERR unknown command 'SENTINEL': Jackdaw needs no Sentinel, connect to it as a standalone server\r\n",
   )
   await client.ask('CLUSTER MEET', "-ERR unknown subcommand 'MEET'. Jackdaw does not support this command.\r\n")
 })

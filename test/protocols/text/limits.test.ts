@@ -192,7 +192,7 @@ test('an incomplete line fails even without an idle timeout, unless it continues
       clock.advance(5_000)
     }
     clock.advance(2_000)
-    assert.is(await half.rest(), 'ERROR: The line did not end in time\n')
+    assert.is(await half.rest(), 'ERROR: Timed out waiting for the end of the line\n')
     assert.equal(await large.send('\n').lines(1), ['OK'])
     assert.equal(await resting.send('PING\n').lines(1), ['PONG'])
     assert.is(server.stats().timeoutsTotal, 1)
@@ -225,7 +225,7 @@ test('an incomplete line fails, even if single bytes arrive', async () => {
       await until(() => server.stats().readBytesTotal === sent)
       clock.advance(20)
     }
-    assert.is(await dripping.rest(), 'ERROR: The line did not end in time\n')
+    assert.is(await dripping.rest(), 'ERROR: Timed out waiting for the end of the line\n')
   })
 })
 

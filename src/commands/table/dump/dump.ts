@@ -71,7 +71,7 @@ export const DUMP_COMMANDS: readonly CommandRow[] = [
     group: 'generic',
     summary: 'Returns a value of any type in the Redis serialization format, for RESTORE.',
     since: '2.6.0',
-    complexity: 'O(N) with the size of the value.',
+    complexity: 'O(N) in the size of the value.',
     syntax: 'key',
     action: {
       kind: 'one',
@@ -95,7 +95,7 @@ export const DUMP_COMMANDS: readonly CommandRow[] = [
     summary:
       'Stores a value that DUMP returned, here or in Redis. A `ttl` of 0 means no expiry. IDLETIME and FREQ have no effect.',
     since: '2.6.0',
-    complexity: 'O(N) with the size of the value.',
+    complexity: 'O(N) in the size of the value.',
     syntax: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
     action: { kind: 'atomic', run: restore },
   },

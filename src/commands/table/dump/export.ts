@@ -187,7 +187,7 @@ export const EXPORT_COMMAND: CommandRow = {
   group: 'server',
   categories: ['keyspace', 'dangerous'],
   summary:
-    'Returns the next cursor and a page of the entries of all databases: database, key, kind (`string`, `json` or `dump`), value (that of DUMP for collections), expiry in ms since 1970 (-1: none), and any tags. Strings before an entry, also in earlier replies, are the first parts of its value. A cursor that is no number is valid once, for 10 s, on the same member. Unsharded databases are exported as of the first call, or a later call fails. The user must be allowed to read all keys.',
+    'Returns the next cursor and a page of the entries of all databases: database, key, kind (`string`, `json` or `dump`), value (that of DUMP for collections), expiry in ms since 1970 (-1: none), and any tags. Strings before an entry, also in earlier replies, are the first parts of its value. A non-numeric cursor is valid once, for 10 s, on the same member. Unsharded databases are exported as of the first call, or a later call fails. The user must be allowed to read all keys.',
   since: '0.1.0',
   complexity: 'O(1) for a call, O(N) for a complete scan.',
   syntax: 'cursor',

@@ -72,7 +72,7 @@ export const ENTRY_COMMANDS: readonly CommandRow[] = [
     summary:
       'Sets a key to a JSON value, with the options of SET. The JSON is validated and stored as sent. HTTP returns it as JSON, GET as text.',
     since: '0.1.0',
-    complexity: 'O(N) with the length of the value.',
+    complexity: 'O(N) in the length of the value.',
     syntax:
       'key json [NX | XX | IFEQ comparison-value | IFVERSION version | IFLEASE token] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] [TAGS numtags tag [tag ...] | KEEPTAGS]',
     action: { kind: 'one', prepare: prepareSetJson, needsArguments: hasSetOptions, writeReply: replySet },

@@ -94,7 +94,7 @@ export const SEARCH: CommandRow = {
     'Returns a cursor for the next page (empty at the end) and the keys with a prefix and a suffix, in byte order. With VALUES, each key is followed by its value.',
   since: '0.1.0',
   complexity:
-    'O(N) with the number of keys that have the prefix or, if they are fewer, the suffix. Does not block other clients.',
+    'O(N) in the number of keys that have the prefix or, if they are fewer, the suffix. Does not block other clients.',
   syntax: '[PREFIX prefix] [SUFFIX suffix] [LIMIT count] [CURSOR cursor] [VALUES]',
   action: { kind: 'direct', run: runSearch },
 }

@@ -53,7 +53,7 @@ const row = directRows('server', (name) =>
  */
 export function aclCommand(rows: () => readonly CommandRow[]): CommandRow {
   let table: CommandTable | undefined
-  return containerRow('ACL', 'server', '6.0.0', 'Container for commands about users and permissions.', [
+  return containerRow('ACL', 'server', '6.0.0', 'Container for access control commands.', [
     row('CAT', -2, PLAIN, 'Returns the categories, or the commands in one.', '[category]', '6.0.0', categories),
     row(
       'DELUSER',
@@ -120,7 +120,7 @@ function writeTexts(reply: ReplyWriter, texts: readonly string[]): void {
 }
 
 function refuseChange(): void {
-  throw new ReplyError('ERR the users of all members are in the ACL file (option aclFile): change it there')
+  throw new ReplyError('ERR users are defined in the ACL file (the aclFile option): edit that file')
 }
 
 function categories({ args, session, reply }: Call): void {

@@ -26,7 +26,7 @@ export const TRACKING_HELP: readonly string[] = [
   'GETREDIR',
   '    Return the ID of the client that gets the invalidation messages of this connection.',
   'TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]] [OPTIN] [OPTOUT] [NOLOOP]',
-  '    Notify this connection when keys change that it has read.',
+  '    Notify this connection when keys it has read change.',
   'TRACKINGINFO',
   '    Return the tracking options of this connection.',
 ]
@@ -36,7 +36,7 @@ export const TRACKING_COMMANDS: readonly CommandRow[] = [
     'TRACKING',
     -3,
     FLAGS,
-    'Notifies the connection when keys change that it has read.',
+    'Notifies the connection when keys it has read change.',
     'ON | OFF [REDIRECT client-id] [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]',
     '6.0.0',
     track,

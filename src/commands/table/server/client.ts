@@ -45,7 +45,7 @@ const HELP = [
   'MAINT_NOTIFICATIONS (ON|OFF) [MOVING-ENDPOINT-TYPE type]',
   '    Notify this connection before the member closes it, so that the client can reconnect in time.',
   'MAXSTALE [<milliseconds>]',
-  '    Return or set how old the data may be that this connection reads from replicas. 0: read from the primary.',
+  '    Return or set the maximum staleness of replica reads for this connection. 0: read from the primary.',
   'NO-EVICT (ON|OFF)',
   '    Accepted for compatibility.',
   'NO-TOUCH (ON|OFF)',
@@ -73,7 +73,7 @@ export const CLIENT_COMMAND: CommandRow = containerRow(
   'CLIENT',
   'connection',
   '2.4.0',
-  'Container for commands about client connections.',
+  'Container for client connection commands.',
   [
     row(
       'ACK',
@@ -140,7 +140,7 @@ export const CLIENT_COMMAND: CommandRow = containerRow(
       'MAXSTALE',
       -2,
       PLAIN,
-      'Returns or sets how old the data may be that this connection reads from replicas.',
+      'Returns or sets the maximum staleness of replica reads for this connection.',
       '[milliseconds]',
       '0.1.0',
       maxStale,

@@ -105,7 +105,7 @@ export const CLUSTER_COMMANDS: readonly CommandRow[] = [
       'FAILOVER',
       -2,
       ['admin', 'noscript', 'stale'],
-      'Serves the slots that wait for an absent member, without its entries. Returns their number. Fails in a store without a majority.',
+      'Serves the slots that wait for an absent member, without its entries. Returns the count. Fails in a store without a majority.',
       'TAKEOVER',
       '0.2.0',
       ({ args, cache, reply }) => {

@@ -59,7 +59,7 @@ export const MONITORING_COMMANDS: readonly CommandRow[] = [
     ),
     complexity: 'O(N) with N connections. Starts a scan of all keys in the background.',
   },
-  containerRow('SLOWLOG', 'server', '2.2.12', 'Container for commands about slow commands.', [
+  containerRow('SLOWLOG', 'server', '2.2.12', 'Container for slow log commands.', [
     row('GET', -2, ADMIN, 'Returns the last slow commands of this member. -1: all.', '[count]', '2.2.12', slowCommands),
     row(
       'EXPLAIN',
@@ -91,7 +91,7 @@ export const MONITORING_COMMANDS: readonly CommandRow[] = [
   containerRow('LATENCY', 'server', '2.8.13', 'Container for commands about latency.', [
     row('LATEST', 2, ADMIN, 'Returns the latest latency spike of each event.', '', '2.8.13', latest),
     row('HISTORY', 3, ADMIN, 'Returns the latency spikes of an event.', 'event', '2.8.13', history),
-    row('RESET', -2, ADMIN, 'Removes events, or all. Returns their number.', '[event [event ...]]', '2.8.13', reset),
+    row('RESET', -2, ADMIN, 'Removes events, or all. Returns the count.', '[event [event ...]]', '2.8.13', reset),
     row(
       'HISTOGRAM',
       -2,

@@ -126,7 +126,7 @@ export const PUBSUB_COMMANDS: readonly CommandRow[] = [
     keys: NO_KEY,
     channels: 'first',
     group: 'pubsub',
-    summary: 'Sends a message to all subscribers of a channel, on all members. Returns their number.',
+    summary: 'Sends a message to all subscribers of a channel, on all members. Returns the count.',
     since: '2.0.0',
     complexity: 'O(N+M) with N listeners and M patterns.',
     syntax: 'channel message',

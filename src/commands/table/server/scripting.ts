@@ -15,7 +15,7 @@ const HELP = [
   'FLUSH [ASYNC|SYNC]',
   '    Flush the Lua scripts cache.',
   'KILL',
-  '    Fails: scripts are stopped when their time is over.',
+  '    Fails: scripts time out automatically.',
   'LOAD <script>',
   '    Load a script into the scripts cache without executing it.',
 ]
@@ -27,19 +27,19 @@ export const SCRIPTING_COMMANDS: readonly CommandRow[] = [
   evalRow('EVALSHA', true, false, 'Runs a Lua script by its SHA-1.', '2.6.0'),
   evalRow('EVAL_RO', false, true, 'Runs a Lua script that cannot write.', '7.0.0'),
   evalRow('EVALSHA_RO', true, true, 'Runs a Lua script that cannot write by its SHA-1.', '7.0.0'),
-  containerRow('SCRIPT', 'scripting', '2.6.0', 'Container for commands about stored scripts.', [
+  containerRow('SCRIPT', 'scripting', '2.6.0', 'Container for script management commands.', [
     row(
       'LOAD',
       3,
       ['noscript', 'stale'],
-      'Stores a script at all members and returns its SHA-1.',
+      'Stores a script on all members and returns its SHA-1.',
       'script',
       '2.6.0',
       load,
     ),
     row('EXISTS', -3, ['noscript'], 'Returns whether each script is stored.', 'sha1 [sha1 ...]', '2.6.0', exists),
     row('FLUSH', -2, ['noscript'], 'Removes all stored scripts.', '[ASYNC | SYNC]', '2.6.0', flush),
-    row('KILL', 2, ['noscript', 'allow_busy'], 'Always fails: a script ends by itself in time.', '', '2.6.0', () => {
+    row('KILL', 2, ['noscript', 'allow_busy'], 'Always fails: scripts time out automatically.', '', '2.6.0', () => {
       throw new ReplyError('NOTBUSY No scripts in execution right now.')
     }),
     helpRow('SCRIPT', 'scripting', '5.0.0', HELP),

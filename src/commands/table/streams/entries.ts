@@ -167,7 +167,7 @@ export const STREAM_COMMANDS: readonly CommandRow[] = [
     summary:
       'Removes the oldest entries of a stream, and returns their number. With `~`, it removes the same entries, but at most LIMIT (default 10,000).',
     since: '5.0.0',
-    complexity: 'O(N) with the number of removed entries.',
+    complexity: 'O(N) in the number of removed entries.',
     syntax: `key ${TRIM_SYNTAX}`,
     action: {
       kind: 'one',
@@ -182,7 +182,7 @@ export const STREAM_COMMANDS: readonly CommandRow[] = [
     flags: ['write', 'fast'],
     keys: writes(ONE_KEY),
     group: 'stream',
-    summary: 'Removes entries of a stream. Returns the number of removed entries.',
+    summary: 'Removes entries from a stream. Returns the number of removed entries.',
     since: '5.0.0',
     complexity: 'O(log N) for each ID.',
     syntax: 'key id [id ...]',
@@ -194,7 +194,7 @@ export const STREAM_COMMANDS: readonly CommandRow[] = [
     flags: ['readonly', 'fast'],
     keys: probes(ONE_KEY),
     group: 'stream',
-    summary: 'Returns the number of entries of a stream.',
+    summary: 'Returns the number of entries in a stream.',
     since: '5.0.0',
     complexity: 'O(1)',
     syntax: 'key',

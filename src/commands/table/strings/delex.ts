@@ -12,7 +12,7 @@ export const DELEX: CommandRow = {
   group: 'string',
   summary: 'Deletes a key, optionally only if it has or does not have this value. Returns 1 if it was deleted.',
   since: '8.4.0',
-  complexity: 'O(N) with the length of the value.',
+  complexity: 'O(N) in the length of the value.',
   syntax: 'key [IFEQ value | IFNE value]',
   action: {
     kind: 'atomic',

@@ -169,7 +169,7 @@ const SINGLE: readonly CommandRow[] = [
     group: 'string',
     summary: 'Deletes a key if it has this value. Returns 1 if it was deleted.',
     since: '9.0.0',
-    complexity: 'O(N) with the length of the value.',
+    complexity: 'O(N) in the length of the value.',
     syntax: 'key value',
     action: {
       kind: 'one',

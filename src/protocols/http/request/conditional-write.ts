@@ -53,7 +53,7 @@ export async function writeIf(
     const outcome = await write(cache, operation)
     if (outcome !== null) return newTag(operation, outcome)
   }
-  throw new CacheError('TRY_AGAIN', 'other clients write the key too often to check its version')
+  throw new CacheError('TRY_AGAIN', 'the key changes too often to check its version')
 }
 
 function readVersion(cache: UserCache, operation: Operation): Promise<Outcome> {

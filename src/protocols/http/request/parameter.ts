@@ -298,6 +298,6 @@ function splitTags(text: string, encoding: BufferEncoding): Buffer[] {
 /** Returns a warning if the client seems to take the parameter `prefix` for a pattern. */
 export function hintForPrefix(prefix: Uint8Array | null): string | undefined {
   return prefix?.at(-1) === '*'.charCodeAt(0)
-    ? 'a prefix is not a pattern, so * matches only itself: leave it out'
+    ? 'a prefix is not a pattern, so * matches only itself: omit it'
     : undefined
 }

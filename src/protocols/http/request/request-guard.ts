@@ -31,7 +31,7 @@ const HOST = /^(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._~!$&'()*+,;=%-]*)(?::[0-9]*)?$/
 /** Matches hosts that DNS rebinding cannot use: IP addresses, `localhost` and its subdomains. */
 const FIXED_HOST = /^(?:\[.*\]|[\d.]*|(?:.*\.)?localhost)$/
 
-const OTHER_ORIGIN = 'web pages of another origin cannot change data'
+const OTHER_ORIGIN = 'cross-origin pages cannot change data'
 const OTHER_HOST = `${OTHER_ORIGIN}: Origin differs from Host. A proxy must forward the Host header with its port`
 
 /**

@@ -47,7 +47,7 @@ export function refusalOfHead(route: CheckedRoute, request: HttpRequest): CacheE
   }
   if (body === undefined) return null
   if ((request.header('content-encoding')?.toLowerCase() ?? 'identity') !== 'identity') {
-    return new CacheError('MEDIA_TYPE_UNSUPPORTED', 'send the body as it is, without a content encoding')
+    return new CacheError('MEDIA_TYPE_UNSUPPORTED', 'send the body without a content encoding')
   }
   // A partial write is refused (RFC 9110, section 14.5), because the part would replace the whole
   // value.
@@ -66,7 +66,7 @@ export function bodyOf({ body: expected }: CheckedRoute, request: HttpRequest, b
   if (body.length === 0) return body
   if (expected === undefined) {
     if (EMPTY_JSON.test(body.toString('latin1', 0, 5))) return NO_BYTES
-    throw new CacheError('BODY_INVALID', 'this route has no body: see /docs for its parameters')
+    throw new CacheError('BODY_INVALID', 'this route takes no body: see /docs for its parameters')
   }
   if (body[0] !== BYTE_ORDER_MARK[0] || !BYTE_ORDER_MARK.equals(body.subarray(0, 3))) return body
   const isJson = expected.isRaw !== true || mediaTypeOf(request.header('content-type')) === JSON_FORM

@@ -69,7 +69,7 @@ export function batchRoutes(parts: RouteParts): Route[] {
       responses: [
         {
           status: 200,
-          description: 'The keys do not exist now. `deleted` is the number of those that existed.',
+          description: 'The keys no longer exist. `deleted` counts those that existed.',
           contents: [
             {
               type: JSON_FORM,

@@ -115,7 +115,7 @@ function failuresOf(description: string): RouteResponse[] {
   })
   return [
     failure(400, description, 'ERR syntax error'),
-    failure(503, 'The cluster cannot execute the request now. It can be repeated.', 'TRYAGAIN ...'),
+    failure(503, 'The cluster cannot execute the request now. It is safe to retry.', 'TRYAGAIN ...'),
     failure(504, 'The request may have been executed.', 'OUTCOMEUNKNOWN ...'),
     failure(507, 'The memory is full, or its volume is full or failing.', 'OOM ...'),
   ]

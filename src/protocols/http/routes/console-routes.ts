@@ -179,9 +179,9 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       permission: 'cluster|report',
       operationId: 'consoleOverview',
       tag: 'console',
-      summary: 'Returns what the first page of the console shows',
+      summary: "Returns the data for the console's overview",
       description:
-        'The state of the cluster in words and figures, recent events, and the history of each member. The fields can change with each release. `GET /cluster` is stable.',
+        "The cluster's status and statistics, recent events, and the history of each member. The fields can change with each release. `GET /cluster` is stable.",
       parameters: [AFTER],
       responses: [
         {
@@ -266,7 +266,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
         {
           status: 200,
           description:
-            'The report. While `examined` is below 1, memory and largest keys come from a part of the keys: ask again.',
+            'The report. While `examined` is below 1, memory and largest keys are based on a sample: retry later.',
           contents: [{ type: JSON_FORM, schema: { type: 'object' }, example: TOP_EXAMPLE }],
         },
       ],

@@ -127,7 +127,7 @@ export function docsRoutes(routes: readonly Route[], version: string): Route[] {
       permission: null,
       operationId: 'docs',
       tag: 'documents',
-      summary: 'Returns a web page to read and try all routes',
+      summary: 'Returns the interactive API reference',
       parameters: [],
       responses: [{ status: 200, description: 'The page.', contents: [page] }],
       errors: [],
@@ -139,7 +139,7 @@ export function docsRoutes(routes: readonly Route[], version: string): Route[] {
       permission: null,
       operationId: 'docsFile',
       tag: 'documents',
-      summary: 'Returns a file of the page at `/docs`',
+      summary: 'Returns an asset for `/docs`',
       parameters: [FILE],
       responses: [
         {

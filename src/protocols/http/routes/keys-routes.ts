@@ -90,7 +90,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       tag: 'keys',
       summary: 'Deletes a key',
       parameters: [key, DATABASE, ACK],
-      responses: [{ status: 204, description: 'The key does not exist now.', contents: [] }],
+      responses: [{ status: 204, description: 'The key no longer exists.', contents: [] }],
       errors: WRITE_ERRORS,
       handle: async (exchange) => {
         await remove(exchange)
@@ -149,7 +149,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       responses: [
         {
           status: 200,
-          description: 'The key does not exist now. `deleted` is `true` if it existed.',
+          description: 'The key no longer exists. `deleted` is `true` if it existed.',
           contents: [
             {
               type: JSON_FORM,

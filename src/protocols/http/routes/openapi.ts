@@ -12,7 +12,7 @@ const TAGS: readonly { readonly name: string; readonly description: string }[] =
     name: 'texts',
     description: 'For files and other bytes, conditional writes and leases. The version of a value is its entity tag.',
   },
-  { name: 'commands', description: 'For lists, hashes and all other Redis commands, as in the REST API of Upstash.' },
+  { name: 'commands', description: 'For lists, hashes and all other Redis commands, as in the Upstash REST API.' },
   { name: 'invalidation', description: 'Delete many keys at once, or follow their changes.' },
   { name: 'keys', description: 'For existing clients that send a key and its value as a JSON object.' },
   { name: 'base64', description: 'For existing clients that send values in base64.' },

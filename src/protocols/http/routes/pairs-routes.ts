@@ -176,7 +176,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       tag: 'pairs',
       summary: 'Adds a number to the value of a key',
       description:
-        'A missing key counts as 0. `ttl` applies only if the value has no TTL, so the counter starts again when the time is over.',
+        'A missing key counts as 0. `ttl` applies only if the value has no TTL, so the counter restarts when it expires.',
       parameters: [keyParameter(limits.maxKeyBytes), DATABASE, BY, TTL, ACK],
       responses: [
         {

@@ -61,7 +61,7 @@ const TAG = { ETag: 'The version of the value: `"ms-counter-writer"`.' }
 const RESERVED_PATHS_NOTE =
   'Encode a slash as `%2F`, because paths below `/v1/keys/` are other routes. The keys `ping` and `readiness` are at `/get/{key}` and `/keys/{key}`.'
 const TTL_HEADER = 'x-jackdaw-ttl-ms'
-const GONE: RouteResponse = { status: 204, description: 'The key does not exist now.', contents: [] }
+const GONE: RouteResponse = { status: 204, description: 'The key no longer exists.', contents: [] }
 
 export function rawValueRoutes(parts: RouteParts): Route[] {
   const { limits } = parts.cache
@@ -92,7 +92,7 @@ export function rawValueRoutes(parts: RouteParts): Route[] {
     permission: 'flushall',
     operationId,
     tag: 'invalidation',
-    summary: 'Deletes all keys of one database',
+    summary: 'Deletes all keys in one database',
     parameters: [DATABASE],
     responses: [
       { status: 204, description: 'All keys were deleted.', contents: [] },
@@ -158,7 +158,7 @@ export function rawValueRoutes(parts: RouteParts): Route[] {
       operationId: 'patchTtl',
       summary: 'Changes the time to live of a value',
       parameters: [key, DATABASE, NEW_TTL, ACK, IF_MATCH, IF_NONE_MATCH],
-      responses: [{ status: 204, description: 'The value has this time to live now.', contents: [], headers: TAG }],
+      responses: [{ status: 204, description: 'The time to live was changed.', contents: [], headers: TAG }],
       errors: ['KEY_NOT_FOUND', 'PRECONDITION_FAILED', 'OUT_OF_MEMORY', ...WRITE_ERRORS],
       handle: (exchange) => expire(exchange),
     },

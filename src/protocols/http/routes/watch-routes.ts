@@ -18,7 +18,7 @@ export function watchRoutes(parts: RouteParts): Route[] {
       permission: 'search',
       operationId: 'watch',
       tag: 'invalidation',
-      summary: 'Streams the changes of keys as server-sent events',
+      summary: 'Streams key changes as server-sent events',
       description:
         'Each event has a `cause`: `set`, `delete`, `expire` or `evict` with a `key`, `invalidate` with a `prefix`, or `reset`. After `reset`, which is also the first event, any key may have changed. The response ends when the member stops or its users change. Then send the request again.',
       parameters: [PREFIX],
