@@ -667,6 +667,17 @@ export function requesterOf(operations: readonly Operation[]): Requester | null 
   return operations.find(({ requester }) => requester !== null)?.requester ?? null
 }
 
+/**
+ * Returns the acknowledgement mode of a transaction: the strongest mode that any of its writes
+ * requests.
+ */
+export function strongestAck(list: readonly Operation[]): AckMode {
+  return list.reduce<AckMode>(
+    (most, { code, ack }) => (operationRow(code)?.writes && ack > most ? ack : most),
+    AckMode.Local,
+  )
+}
+
 function row(name: string, properties: Partial<OperationRow>): OperationRow {
   const defaults = {
     writes: true,

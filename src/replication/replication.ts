@@ -271,8 +271,8 @@ export class Replication {
     return this.#replicas.needsNewCopy(slot, all)
   }
 
-  newCopiesTake(slot: number, keys: readonly Buffer[], mayUseOthers: boolean): boolean {
-    return this.#replicas.newCopiesTake(slot, keys, mayUseOthers)
+  newCopiesTake(slots: readonly number[], keys: readonly Buffer[], mayUseOthers: boolean): boolean {
+    return this.#replicas.newCopiesTake(slots, keys, mayUseOthers)
   }
 
   get hasReplicaOverLimit(): boolean {

@@ -1,11 +1,10 @@
 /** Three members with a request router each. `b` is the primary of all slots. */
 
 import { Counters } from '../../src/cache/counters.ts'
-import { DiskGate } from '../../src/cache/execute/disk-gate.ts'
 import { DiskWait } from '../../src/cache/execute/disk-wait.ts'
 import { Executor } from '../../src/cache/execute/executor.ts'
-import { LargeWrites } from '../../src/cache/execute/large-writes.ts'
 import { OperationRunner } from '../../src/cache/execute/operation-runner.ts'
+import { WriteGate } from '../../src/cache/execute/write-gate.ts'
 import { Op, type Operation } from '../../src/cache/operation.ts'
 import { operationRequest, transactionRequest } from '../../src/cache/remote/remote-request.ts'
 import { RequestRouter } from '../../src/cache/remote/request-router.ts'
@@ -34,16 +33,15 @@ export class Member extends FakeMember {
   constructor(name: string, network: FakeNetwork, options: Partial<StoreOptions> = {}) {
     super(name, network, options)
     this.hybrid.settled = true
-    const gate = new DiskGate(this.context())
+    const gate = new WriteGate(this.context())
     this.#executor = new Executor(
       new OperationRunner(this.store, this, this.hybrid, () => name, 16 * MIB),
       this,
       new DiskWait(this.store),
       gate,
     )
-    const largeWrites = new LargeWrites(this.context())
     const reads = new ReplicaReads(this.context(), singleMemberInfo(name), this.counters)
-    this.router = new RequestRouter(this.context(TIMEOUT_MS), this.#executor, largeWrites, reads, this.counters, gate)
+    this.router = new RequestRouter(this.context(TIMEOUT_MS), this.#executor, gate, reads, this.counters)
   }
 
   run(code: Op, key: string, value: string = '', change: Change = {}): Asked {

@@ -12,17 +12,24 @@ import { Entry, isCollection, ValueKind } from '../../model/entry.ts'
 import { EntryHandle } from '../../model/entry-handle.ts'
 import { EVENT_NEW_KEY, EventCode } from '../../model/key-event.ts'
 import { slotOf } from '../../model/slot.ts'
-import { MAKE_SPACE_BYTES } from '../../store/index.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
-import { IS_OPERATION, type OnOutcome, Op, type Operation, type OperationBatch, operationRow } from '../operation.ts'
+import {
+  AckMode,
+  IS_OPERATION,
+  type OnOutcome,
+  Op,
+  type Operation,
+  type OperationBatch,
+  operationRow,
+} from '../operation.ts'
 import type { RequestRouter } from '../remote/request-router.ts'
 import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
 import { SMALL_RESULT_BYTES } from '../response-room.ts'
 import { DiskWait } from './disk-wait.ts'
-import type { LargeWrites } from './large-writes.ts'
 import type { OperationCheck } from './operation-check.ts'
 import type { OperationRunner } from './operation-runner.ts'
+import type { WriteGate } from './write-gate.ts'
 
 /** Receives the results of a batch in order. */
 export interface BatchResponses {
@@ -49,7 +56,7 @@ const LONG_BYTES = 4096
 export class BatchRunner {
   readonly #context: Context
   readonly #router: RequestRouter
-  readonly #largeWrites: LargeWrites
+  readonly #gate: WriteGate
   readonly #disk: DiskWait
   readonly #operations: OperationRunner
   readonly #check: OperationCheck
@@ -63,7 +70,7 @@ export class BatchRunner {
   constructor(
     context: Context,
     router: RequestRouter,
-    largeWrites: LargeWrites,
+    gate: WriteGate,
     operations: OperationRunner,
     check: OperationCheck,
     replicaReads: ReplicaReads,
@@ -71,7 +78,7 @@ export class BatchRunner {
   ) {
     this.#context = context
     this.#router = router
-    this.#largeWrites = largeWrites
+    this.#gate = gate
     this.#disk = new DiskWait(context.store)
     this.#operations = operations
     this.#check = check
@@ -93,7 +100,7 @@ export class BatchRunner {
     if (count === 0 || (batch.readsOnly && (valueStart[0] as number) >= 0)) return 0
     const firstSlot = slotOf(batch.buffer, batch.keyStart[0] as number, batch.keyEnd[0] as number)
     if (!ownership.isPrimary(firstSlot) && !this.#mayReadCopy(batch, 0, firstSlot)) return 0
-    let mayWrite = !batch.readsOnly && !ownership.refusesWrites && !this.#disk.isOn && this.#router.gate.isOpen
+    const mayWrite = !batch.readsOnly && !ownership.refusesWrites && !this.#disk.isOn
     const nowMs = this.#context.hybrid.physicalMs()
     const found = this.#found
     this.#written.writer = this.#context.name()
@@ -109,15 +116,13 @@ export class BatchRunner {
       if (this.#router.hasQueue(slot[i] as number)) break
       let bytes = 0
       if ((valueStart[i] as number) >= 0) {
-        if (!mayWrite || !this.#set(batch, i, nowMs)) break
+        if (!mayWrite || !this.#isGateOpen(batch, i) || !this.#set(batch, i, nowMs)) break
         sets++
         responses.ok(this.#written, this.#handle.live)
         bytes = (valueEnd[i] as number) - (valueStart[i] as number)
       } else if (valueStart[i] === IS_OPERATION) {
         bytes = this.#operate(batch, i, each)
         if (bytes < 0) break
-        // Check the disk gate again, because even a short command such as COPY can write a lot.
-        mayWrite &&= this.#router.gate.isOpen
         operations++
       } else if (this.#context.store.getAt(batch, i, nowMs, found)) {
         bytes = found.valueEnd - found.valueStart
@@ -145,12 +150,12 @@ export class BatchRunner {
    */
   #setAll(batch: OperationBatch, nowMs: number): boolean {
     const { ownership, store } = this.#context
-    const { count, slot, keyStart, valueEnd } = batch
+    const { count, slot } = batch
     if (!store.hasSpace(nowMs)) return false
     store.lookUpBatch(batch)
     for (let i = 0; i < count; i++) {
-      const isLarge = (valueEnd[i] as number) - (keyStart[i] as number) >= MAKE_SPACE_BYTES
-      if (isLarge || !ownership.isPrimary(slot[i] as number) || store.mayHaveLeases(slot[i] as number)) return false
+      if (!this.#isGateOpen(batch, i)) return false
+      if (!ownership.isPrimary(slot[i] as number) || store.mayHaveLeases(slot[i] as number)) return false
       if (!ownership.copiesHaveSpace(slot[i] as number) || this.#router.hasQueue(slot[i] as number)) return false
     }
     return store.unit.run('undecided', () => {
@@ -164,6 +169,10 @@ export class BatchRunner {
     })
   }
 
+  #isGateOpen({ slot, keyStart, valueEnd }: OperationBatch, i: number): boolean {
+    return this.#gate.isOpen(slot[i] as number, (valueEnd[i] as number) - (keyStart[i] as number), AckMode.Local)
+  }
+
   #mayReadCopy(batch: OperationBatch, i: number, slot: number): boolean {
     if (batch.maxStaleMs === 0) return false
     const at = batch.valueStart[i] as number
@@ -172,15 +181,14 @@ export class BatchRunner {
   }
 
   /**
-   * Executes the plain SET at index `i`. Returns false, without any change, if memory is lacking or
-   * must be freed first. Also returns false if the slot may have stampede leases, because a write
-   * must end the lease of its key, and this fast path does not.
+   * Executes the plain SET at index `i`. Returns false, without any change, if memory is lacking.
+   * Also returns false if the slot may have stampede leases, because a write must end the lease of
+   * its key, and this fast path does not.
    */
   #set(batch: OperationBatch, i: number, nowMs: number): boolean {
     const { buffer } = batch
     const slot = batch.slot[i] as number
     if (this.#context.store.mayHaveLeases(slot)) return false
-    if (!this.#largeWrites.mayBegin(slot, (batch.valueEnd[i] as number) - (batch.keyStart[i] as number))) return false
     const handle = this.#handle
     const entry = this.#written
     const held = this.#context.store.handleAt(batch, i, nowMs, handle)
@@ -199,9 +207,8 @@ export class BatchRunner {
     const operation = batch.operations[i] as Operation
     const { code } = operation
     const slot = batch.slot[i] as number
-    if (this.#check.refusalOf(operation) !== null || !this.#largeWrites.mayBegin(slot, operation.bytes)) return -1
+    if (this.#check.refusalOf(operation) !== null || !this.#gate.admits(operation, slot)) return -1
     if (this.#disk.delays(operation) || (batch.readsOnly && operationRow(code)?.writes)) return -1
-    if (this.#router.gate.stops(operation)) return -1
     operation.maxResultBytes = SMALL_RESULT_BYTES
     const operations = this.#operations
     const { found, handle } = operations.state

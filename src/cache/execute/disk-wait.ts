@@ -29,7 +29,7 @@ export class DiskWait {
 
   /**
    * Returns `done`, or a callback that fails it if the log of a store has dropped changes since
-   * `changes` was read. A unit that has passed the disk gate can still be too large for the log,
+   * `changes` was read. A unit that has passed the write gate can still be too large for the log,
    * or pause while the disk fails.
    */
   unlessDropped(changes: number, done: Finished): Finished {

@@ -8,14 +8,23 @@
 
 import { CacheError, type Done, ERRORS, type ErrorCode, failureOf } from '../../model/errors.ts'
 import type { Timing } from '../../model/timing.ts'
-import { AckMode, copyOutcome, type OnOutcome, Op, type Operation, type Outcome, operationRow } from '../operation.ts'
+import {
+  AckMode,
+  copyOutcome,
+  type OnOutcome,
+  Op,
+  type Operation,
+  type Outcome,
+  operationRow,
+  strongestAck,
+} from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
 import { NoRoomError } from '../response-room.ts'
 import { LEASE_CONFIRM_MS } from '../stampede-leases.ts'
-import type { DiskGate } from './disk-gate.ts'
 import type { DiskWait } from './disk-wait.ts'
 import { writesRefused } from './operation-check.ts'
 import type { Effect, OperationRunner } from './operation-runner.ts'
+import type { WriteGate } from './write-gate.ts'
 
 export type Finished = (error: CacheError | null) => void
 
@@ -23,9 +32,9 @@ export class Executor {
   readonly #operations: OperationRunner
   readonly #ownership: SlotOwnership
   readonly #disk: DiskWait
-  readonly #gate: DiskGate
+  readonly #gate: WriteGate
 
-  constructor(operations: OperationRunner, ownership: SlotOwnership, disk: DiskWait, gate: DiskGate) {
+  constructor(operations: OperationRunner, ownership: SlotOwnership, disk: DiskWait, gate: WriteGate) {
     this.#gate = gate
     this.#disk = disk
     this.#operations = operations
@@ -61,31 +70,6 @@ export class Executor {
       else done(error, null)
     })
     return keptBytes
-  }
-
-  /**
-   * Whether operations must wait before they are executed, because the replica that has to confirm
-   * them lacks a large value that they change, and cannot get it now.
-   */
-  awaitsReplica(list: readonly Operation[], slot: number): boolean {
-    if (!this.#needsNewCopy(slot, strongestAck(list))) return false
-    const changes = list.filter(({ code }) => code !== Op.Set && code !== Op.Delete && operationRow(code)?.writes)
-    const keys = changes.map((operation) => operation.keyBytes())
-    return !this.#ownership.newCopiesTake(slot, keys, false)
-  }
-
-  /** Like `awaitsReplica`, for one operation. Usually allocates nothing. */
-  oneAwaitsReplica(operation: Operation, slot: number): boolean {
-    return this.#needsNewCopy(slot, operation.ack) && this.awaitsReplica([operation], slot)
-  }
-
-  /** Like `awaitsReplica`, for a script or transaction. It may change more than its `keys`. */
-  functionAwaitsReplica(keys: readonly Buffer[], slot: number, ack: AckMode): boolean {
-    return this.#needsNewCopy(slot, ack) && !this.#ownership.newCopiesTake(slot, keys, true)
-  }
-
-  #needsNewCopy(slot: number, ack: AckMode): boolean {
-    return ack !== AckMode.Local && this.#ownership.needsNewCopy(slot, ack === AckMode.All)
   }
 
   get #refusesWrites(): boolean {
@@ -223,17 +207,6 @@ export class Executor {
       else done(wrote ? notConfirmed() : leadershipNotConfirmed())
     })
   }
-}
-
-/**
- * Returns the acknowledgement mode of a transaction: the strongest mode that any of its writes
- * requests.
- */
-export function strongestAck(list: readonly Operation[]): AckMode {
-  return list.reduce<AckMode>(
-    (most, { code, ack }) => (operationRow(code)?.writes && ack > most ? ack : most),
-    AckMode.Local,
-  )
 }
 
 /** Passes an outcome to `done`, or a `CacheError` if the outcome has an error code. */

@@ -1,5 +1,5 @@
 /**
- * Large writes: backpressure for large values. Such a write waits until the primary and its
+ * Large writes: the part of the write gate in which a large value waits until the primary and its
  * replicas have memory for it, and the replication streams are not congested.
  *
  * A large value can evict thousands of small entries from a full store. The evictions run in time
@@ -10,7 +10,6 @@
  * would grow to its limit, and the replica would need a snapshot.
  */
 import { TimeSlice } from '../../lib/time-slice.ts'
-import { MAKE_SPACE_BYTES } from '../../store/index.ts'
 import type { Context } from '../context.ts'
 
 /** The number of eviction steps between two checks of the time slice. */
@@ -48,9 +47,8 @@ export class LargeWrites {
     this.#slice = new TimeSlice(context.clock)
   }
 
-  /** Whether a write of this size may be executed now. If not, the caller must use `wait`. */
+  /** Whether a large write may be executed now. If not, the caller must use `wait`. */
   mayBegin(slot: number, bytes: number): boolean {
-    if (bytes < MAKE_SPACE_BYTES) return true
     return this.#waiting.length === 0 && !this.#context.ownership.hasCongestedReplica && this.#makeSpace(slot, bytes)
   }
 

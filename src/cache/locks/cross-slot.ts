@@ -24,9 +24,9 @@ import { CacheError } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
 import type { Timing } from '../../model/timing.ts'
 import type { Context } from '../context.ts'
-import type { DiskGate } from '../execute/disk-gate.ts'
 import { unchangedError } from '../execute/executor.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
+import type { WriteGate } from '../execute/write-gate.ts'
 import { AckMode, type Requester } from '../operation.ts'
 import {
   CONFIRM_SHARE,
@@ -95,7 +95,7 @@ interface Attempt {
 export class CrossSlotTransactions {
   readonly #context: Context
   readonly #locks: SlotLocks
-  readonly #gate: DiskGate
+  readonly #gate: WriteGate
   readonly #replicaReads: ReplicaReads
   readonly #calls: MemberCalls
   readonly #queues: TransactionQueues
@@ -105,7 +105,7 @@ export class CrossSlotTransactions {
    */
   #lastNumber: number
 
-  constructor(context: Context, locks: SlotLocks, replicaReads: ReplicaReads, gate: DiskGate) {
+  constructor(context: Context, locks: SlotLocks, replicaReads: ReplicaReads, gate: WriteGate) {
     this.#gate = gate
     this.#replicaReads = replicaReads
     this.#context = context

@@ -17,6 +17,7 @@ import type { AtomicHandler, AtomicRequest, Execute } from '../cache.ts'
 import type { Context } from '../context.ts'
 import type { Executor, Finished } from '../execute/executor.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
+import { writeOfFunction } from '../execute/write-gate.ts'
 import type { AckMode } from '../operation.ts'
 import { MAX_UNIT_RESULT_BYTES } from '../response-room.ts'
 import type { MessageWait } from './message-wait.ts'
@@ -122,8 +123,7 @@ export class AtomicRequests {
       writes: true,
       // A script can write undeclared keys of its slot, or flush an unsharded database.
       writtenKeys: () => null,
-      needsDisk: !isReadOnly,
-      awaitsReplica: () => this.#executor.functionAwaitsReplica(keys, slot, ack),
+      write: writeOfFunction(request, [slot], request.bytes ?? 0),
       isIdempotent: false,
       possiblyApplied: false,
       requester,
@@ -235,8 +235,7 @@ export class AtomicRequests {
     }
     const fail = this.#router.refusal(slot, respond)
     const bytes = bytesOf(keys) + body.length
-    const awaitsReplica = (): boolean => this.#executor.functionAwaitsReplica(keys, slot, ack as AckMode)
-    return { slot, bytes, needsDisk: !call.isReadOnly, timing, awaitsReplica, execute, fail }
+    return { slot, bytes, write: writeOfFunction(call, [slot], bytes), timing, execute, fail }
   }
 }
 

@@ -14,9 +14,9 @@ import { hashTags, MAX_TAGS, type TagRule } from '../../model/tags.ts'
 import { compareStamps, laterStamp, MAX_COUNTER, type Stamp } from '../../model/version.ts'
 import type { Cluster, DatabaseSize, FlushResult, Subscriber } from '../cache.ts'
 import type { Context } from '../context.ts'
-import type { DiskGate } from '../execute/disk-gate.ts'
 import { DiskWait, notOnDisk } from '../execute/disk-wait.ts'
 import { writesRefused } from '../execute/operation-check.ts'
+import type { WriteGate } from '../execute/write-gate.ts'
 import { FLUSH_MARGIN_MS } from '../operation.ts'
 import { ASK_MS, CONFIRM_SHARE, COUNT_STEPS, FAN_OUT_RETRY_MS, PUBLISH_RETRY_MS } from '../options.ts'
 import {
@@ -52,7 +52,7 @@ export class ClusterCommands implements Cluster {
   readonly #fanOut: FanOut
   readonly #messages: MessageWait
   readonly #disk: DiskWait
-  readonly #gate: DiskGate
+  readonly #gate: WriteGate
   readonly #subscribers = new Set<Subscriber>()
   readonly #calls: MemberCalls
   readonly #waitForReplicas: WaitForReplicas
@@ -65,7 +65,7 @@ export class ClusterCommands implements Cluster {
    */
   #nextSizes: Done<Sizes>[] | null = null
 
-  constructor(context: Context, fanOut: FanOut, messages: MessageWait, gate: DiskGate) {
+  constructor(context: Context, fanOut: FanOut, messages: MessageWait, gate: WriteGate) {
     const { ownership } = context
     const calls = new MemberCalls(context.calls)
     this.#context = context

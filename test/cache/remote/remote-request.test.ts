@@ -4,6 +4,7 @@ import * as assert from 'uvu/assert'
 import { DiskWait } from '../../../src/cache/execute/disk-wait.ts'
 import { Executor } from '../../../src/cache/execute/executor.ts'
 import { OperationRunner } from '../../../src/cache/execute/operation-runner.ts'
+import { WriteGate } from '../../../src/cache/execute/write-gate.ts'
 import { Condition, ExpiryMode, Flag, Op, type Operation } from '../../../src/cache/operation.ts'
 import { encodeRequest, ResponseStatus, readError, writeOutcome } from '../../../src/cache/remote/operation-messages.ts'
 import { transactionRequest } from '../../../src/cache/remote/remote-request.ts'
@@ -367,7 +368,7 @@ test('a malformed response reports no results before it throws', () => {
     new OperationRunner(a.store, a, a.hybrid, () => 'a', MIB),
     a,
     new DiskWait(a.store),
-    a.router.gate,
+    new WriteGate(a.context()),
   )
   const request = transactionRequest(
     [getOf('k'), getOf('k'), getOf('k')],

@@ -1,28 +1,26 @@
 /**
- * Disk gate: backpressure from the volume of a store (`StoreLog.admission`). At the primary, a
- * write waits here while the disk is behind, and is refused while it is full or failing. Both
- * happen before a transaction or script begins. Reads and replication do not pass the gate.
+ * Disk queue: the part of the write gate in which writes wait while the volume of a store is behind
+ * (`StoreLog.admission`).
  *
  * Writes leave in the order of their arrival, and no new write overtakes them. The queue needs no
  * timeout, because a disk that makes no progress soon counts as failing.
  */
 import { coalesced } from '../../lib/clock.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
-import { CacheError, ERRORS } from '../../model/errors.ts'
+import { CacheError } from '../../model/errors.ts'
 import type { Context } from '../context.ts'
-import { type Operation, operationRow } from '../operation.ts'
 import { DISK_CHECK_MS, MAX_QUEUED, MAX_QUEUED_BYTES } from '../options.ts'
 
 interface Waiting {
   readonly bytes: number
-  /** For the request of another member: when the write must fail instead, by `Clock.now`. */
-  readonly untilMs?: number
+  /** When the write must fail instead, by `Clock.now`. `null`: never. */
+  readonly untilMs: number | null
   /** Must begin the write synchronously, or ask `delays` again later. */
   readonly begin: () => void
   readonly fail: (error: CacheError) => void
 }
 
-export class DiskGate {
+export class DiskQueue {
   readonly #context: Context
   readonly #waiting = new Set<Waiting>()
   /** The waiting writes that have an `untilMs`. */
@@ -50,20 +48,6 @@ export class DiskGate {
     return this.#waiting.size > 0 || this.#context.store.log?.admission === 'wait'
   }
 
-  get refuses(): boolean {
-    return this.#context.store.log?.admission === 'refuse'
-  }
-
-  /** Whether the operation is a write that must wait or be refused. */
-  stops({ code }: Operation): boolean {
-    return !this.isOpen && operationRow(code)?.writes === true
-  }
-
-  /** Returns the error for a refused write. */
-  refusal(): CacheError {
-    return new CacheError('DISK_FAILING', ERRORS.DISK_FAILING.meaning)
-  }
-
   /** Queues a write until the disk has caught up or has failed. */
   wait(write: Waiting): void {
     if (this.#waiting.size >= MAX_QUEUED || this.#waitingBytes > MAX_QUEUED_BYTES) {
@@ -71,7 +55,7 @@ export class DiskGate {
       return
     }
     this.#waiting.add(write)
-    if (write.untilMs !== undefined) this.#expiring.add(write)
+    if (write.untilMs !== null) this.#expiring.add(write)
     this.#waitingBytes += write.bytes
     this.#runLater()
   }

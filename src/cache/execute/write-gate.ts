@@ -1,0 +1,174 @@
+/**
+ * Write gate: decides whether a write may begin at its primary, and holds it until it may. Every
+ * write of a client passes it, whichever way it has come. Reads and replication do not.
+ *
+ * A write can wait for three things, in this order:
+ *
+ * 1. Memory for a large value, here and in the replication streams (`large-writes.ts`).
+ * 2. A new replica that has to confirm the write, but lacks a large value that the write changes,
+ *    and cannot get it now. Such writes form no queue, so that writes to other keys go on.
+ * 3. The disk of a store, while it is behind (`disk-queue.ts`).
+ *
+ * None of these needs a slot lock, and a write whose turn has come leaves its queue even if its
+ * slot is locked. So a write that holds locks can wait here without a deadlock.
+ *
+ * While the disk of a store is full or failing, writes do not wait: their executor refuses them.
+ * The callers also keep the order of a connection's writes.
+ */
+import { CacheError, ERRORS } from '../../model/errors.ts'
+import { MAKE_SPACE_BYTES } from '../../store/index.ts'
+import type { Context } from '../context.ts'
+import { AckMode, Op, type Operation, operationRow, strongestAck } from '../operation.ts'
+import { REPLICA_CHECK_MS } from '../options.ts'
+import { DiskQueue } from './disk-queue.ts'
+import { LargeWrites } from './large-writes.ts'
+
+/** A command, transaction or script. The gate recognises a write that has waited by its object. */
+export interface Write {
+  /** Memory is prepared in the replicas of the first slot. */
+  readonly slots: readonly number[]
+  readonly bytes: number
+  readonly ack: AckMode
+  /** The keys whose values it may change in place. A replica needs their old values. */
+  changedKeys(): readonly Buffer[]
+  /** True for a script or transaction that may also change other keys of its slot. */
+  readonly mayChangeOthers?: boolean
+  /** True for a commit. The disk has admitted its lock, and must not stop half a transaction. */
+  readonly isCommit?: boolean
+}
+
+export type Delay = 'memory' | 'replica' | 'disk'
+
+export interface Waiter {
+  /** When the wait for a replica fails, by `Clock.now`. */
+  readonly deadlineMs: number
+  /** True if the wait for the disk may last beyond the deadline. */
+  readonly isPatient: boolean
+  /** Must ask `delayOf` again, and begin the write synchronously if it has no further delay. */
+  resume(): void
+  fail(error: CacheError): void
+}
+
+export class WriteGate {
+  readonly #context: Context
+  readonly #largeWrites: LargeWrites
+  readonly #disk: DiskQueue
+  /** The large writes that have waited for memory. They do not wait for it again. */
+  readonly #withMemory = new WeakSet<Write>()
+  /** The write that is leaving the queue of the disk. */
+  #turn: Write | null = null
+  #isClosed = false
+
+  constructor(context: Context) {
+    this.#context = context
+    this.#largeWrites = new LargeWrites(context)
+    this.#disk = new DiskQueue(context)
+  }
+
+  /**
+   * The question for hot paths: if true, such a write neither waits nor is refused. If false, it
+   * may still have no delay. Allocates nothing.
+   */
+  isOpen(slot: number, bytes: number, ack: AckMode): boolean {
+    return bytes < MAKE_SPACE_BYTES && this.#disk.isOpen && !this.#needsNewCopy(slot, ack)
+  }
+
+  /** Whether the operation only reads, or neither waits nor is refused. */
+  admits(operation: Operation, slot: number): boolean {
+    if (operationRow(operation.code)?.writes !== true || this.isOpen(slot, operation.bytes, operation.ack)) return true
+    return !this.refuses && this.delayOf(writeOf([operation], [slot])) === null
+  }
+
+  /** What the write must `wait` for, if anything. May evict a few entries for a large write. */
+  delayOf(write: Write | null): Delay | null {
+    if (write === null) return null
+    if (this.#lacksMemory(write)) return 'memory'
+    if (this.#lacksReplica(write)) return 'replica'
+    return this.#disk.delays && write !== this.#turn && write.isCommit !== true ? 'disk' : null
+  }
+
+  /** Calls `resume` or `fail` of the waiter, once. */
+  wait(write: Write, delay: Delay, waiter: Waiter): void {
+    if (delay === 'memory') this.#waitForMemory(write, waiter)
+    else if (delay === 'replica') this.#waitForReplica(waiter)
+    else this.#waitForDisk(write, waiter)
+  }
+
+  get refuses(): boolean {
+    return this.#context.store.log?.admission === 'refuse'
+  }
+
+  /** Returns the error for a refused write. */
+  refusal(): CacheError {
+    return new CacheError('DISK_FAILING', ERRORS.DISK_FAILING.meaning)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#disk.close()
+  }
+
+  #lacksMemory(write: Write): boolean {
+    if (write.bytes < MAKE_SPACE_BYTES || this.#withMemory.has(write)) return false
+    return !this.#largeWrites.mayBegin(write.slots[0] ?? 0, write.bytes)
+  }
+
+  #waitForMemory(write: Write, waiter: Waiter): void {
+    this.#largeWrites.wait(write.slots[0] ?? 0, write.bytes, () => {
+      this.#withMemory.add(write)
+      waiter.resume()
+    })
+  }
+
+  #needsNewCopy(slot: number, ack: AckMode): boolean {
+    return ack !== AckMode.Local && this.#context.ownership.needsNewCopy(slot, ack === AckMode.All)
+  }
+
+  #lacksReplica(write: Write): boolean {
+    if (write.ack === AckMode.Local) return false
+    const { ownership } = this.#context
+    const slots = write.slots.filter((slot) => this.#needsNewCopy(slot, write.ack))
+    return slots.length > 0 && !ownership.newCopiesTake(slots, write.changedKeys(), write.mayChangeOthers === true)
+  }
+
+  #waitForReplica(waiter: Waiter): void {
+    const { clock } = this.#context
+    clock.after(REPLICA_CHECK_MS, () => {
+      if (clock.now() < waiter.deadlineMs && !this.#isClosed) waiter.resume()
+      else waiter.fail(new CacheError('TRY_AGAIN', 'a new replica is receiving large values: nothing was written'))
+    })
+  }
+
+  #waitForDisk(write: Write, waiter: Waiter): void {
+    const begin = (): void => {
+      this.#turn = write
+      waiter.resume()
+      this.#turn = null
+    }
+    const untilMs = waiter.isPatient ? null : waiter.deadlineMs
+    this.#disk.wait({ bytes: write.bytes, untilMs, begin, fail: (error) => waiter.fail(error) })
+  }
+}
+
+/** Describes operations on these slots. Returns `null` if they only read. */
+export function writeOf(list: readonly Operation[], slots: readonly number[]): Write | null {
+  if (!list.some(({ code }) => operationRow(code)?.writes)) return null
+  return {
+    slots,
+    bytes: list.reduce((sum, { bytes }) => sum + bytes, 0),
+    ack: strongestAck(list),
+    changedKeys: () =>
+      list
+        .filter(({ code }) => code !== Op.Set && code !== Op.Delete && operationRow(code)?.writes)
+        .map((operation) => operation.keyBytes()),
+  }
+}
+
+/** Describes a script, or a transaction that runs as one. Returns `null` if it only reads. */
+export function writeOfFunction(
+  { keys, ack, isReadOnly }: { readonly keys: readonly Buffer[]; readonly ack: number; readonly isReadOnly?: boolean },
+  slots: readonly number[],
+  bytes: number,
+): Write | null {
+  return isReadOnly ? null : { slots, bytes, ack: ack as AckMode, changedKeys: () => keys, mayChangeOthers: true }
+}
