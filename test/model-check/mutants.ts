@@ -18,6 +18,7 @@ export const DECISIONS: Readonly<Record<string, readonly [string, string]>> = {
   'older-copy-counts': [' && holds(copy, set, order)', ''],
   'one-holder-is-enough': ['Math.max(1, set.members.length - 1)', '1'],
   'unsynced-replica-counts': ["(refuses && since === 'crashed')", 'false'],
+  'only-copy-not-synced': ['members.length < 2', 'false'],
   'old-copy-serves': ['!fitsPowerCut(answers, holders, set, syncsWrites)', 'false'],
   'power-cut-needs-operator': ['!fitsPowerCut(answers, holders, set, syncsWrites)', 'true'],
   'new-volume-testifies': ['2 * witnesses.length >= set.voters', 'true'],

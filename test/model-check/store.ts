@@ -5,10 +5,11 @@
  *
  * The decisions are the real functions of `in-sync-rule.ts`. The messages around them are modelled:
  * each step chooses the members that it reaches, so all cuts are included. A stopped member starts
- * again when a step reaches it. Volumes keep terms and sets through a crash, and a primary's volume
- * keeps its writes, because the window of `everysec` is a documented loss. A replica's volume can
- * lack any number of writes after a crash. After the early steps, all members may also lose power,
- * and each volume may lack that step. This must not need an operator.
+ * again when a step reaches it. Volumes keep terms and sets through a crash. A primary's volume
+ * keeps the writes that it has synced. It also keeps those that a listed replica has, because their
+ * loss takes a second fault within the window of `everysec`, and is documented. A replica's volume
+ * can lack any number of writes after a crash. After the early steps, all members may also lose
+ * power, and each volume may lack that step. This must not need an operator.
  *
  * Gossip is not modelled. `simulation/volumes.test.ts` covers a member that is cut off while the
  * others stop, which also takes more steps than the model explores.
@@ -27,6 +28,7 @@ import {
   compareCopies,
   judge,
   mayConfirm,
+  mustSync,
   type Verdict,
 } from '../../src/replication/ownership/in-sync-rule.ts'
 import type { Rule } from './mutants.ts'
@@ -199,8 +201,11 @@ function serves(state: State, member: Member, step: Step, omitted?: Rule): void 
   for (const other of followers) {
     for (const role of ['replica', 'substitute']) {
       if (!confirms(role === 'replica' ? [other.name] : [])) continue
+      const isListed = role === 'replica' && open.every((one) => one === null || one.members.includes(other.name))
+      const isSynced = state.volumes !== 'everysec' || open.some((one) => one !== null && mustSync(setOf(one)))
       step(`${name} confirms a write with the ${role} ${other.name}`, [member, other], (next, primary, replica) => {
         next.confirmed |= advance(primary, 1 << next.written++)
+        if (!isListed && !isSynced) primary.synced = member.synced
         promise(replica as Member, history)
         if (role === 'replica') follow(replica as Member, primary)
         if (history < next.leading) next.violation = 'a replaced primary has confirmed a write'

@@ -180,6 +180,14 @@ export function mayConfirm({ members }: InSyncSet, replicas: readonly string[]):
   return members.length === 1 || replicas.some((name) => members.includes(name))
 }
 
+/**
+ * Whether the primary must sync a write to its volume before it confirms the write under this set.
+ * If the set lists no replica, a failover goes by that volume alone, and discards partial copies.
+ */
+export function mustSync({ members }: InSyncSet): boolean {
+  return members.length < 2
+}
+
 /** Whether the copy is still the one that the set lists, and not an emptied or an older one. */
 function holds({ isComplete, position, term }: Copy, set: InSyncSet, order: typeof compareHistories): boolean {
   return isComplete && (sameHistory(term, set.term) ? compareStamps(position, set) : order(term, set.term)) >= 0
