@@ -62,13 +62,13 @@ export interface StoreLog {
   applied(entry: Entry, delta: Delta | undefined): void
   /** Logs that this version of a key has left the store, for example by eviction. */
   dropped(entry: Entry): void
-  /** Whether the response to a write must wait until the write is on disk (`whenSynced`). */
+  /** Whether the response to every write must wait until the write is on disk (`whenSynced`). */
   readonly syncsWrites: boolean
   /** The number of changes that the store has reported to the log so far. */
   readonly changes: number
   /**
    * Calls `done` once, perhaps synchronously: with true when all changes so far are on disk, with
-   * false if the disk has failed or `timeoutMs` has passed. Call this only if `syncsWrites` is set.
+   * false if the disk has failed or `timeoutMs` has passed. Starts a sync in every sync mode.
    */
   whenSynced(timeoutMs: number, done: (isSynced: boolean) => void): void
   /** This member's copy of a slot was deleted, with all its entries. */

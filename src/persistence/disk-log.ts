@@ -3,8 +3,8 @@
  *
  * Changes are collected and written in batches, in the background. `everysec` syncs the file once a
  * second, as Redis does, so a power cut loses about the last second. With `always`, each batch is
- * synced, and the responses to its writes wait for that. A batch never ends within an atomic unit,
- * and recovery reads whole batches.
+ * synced, and the responses to its writes wait for that. `whenSynced` starts a sync in every mode.
+ * A batch never ends within an atomic unit, and recovery reads whole batches.
  *
  * A log that has grown too large is replaced: a new log begins, and then all entries are written to
  * a snapshot, while requests are served. The older files are deleted when the snapshot is complete.
@@ -571,6 +571,7 @@ export class DiskLog implements StoreLog {
     else if (this.#allSynced !== null) this.#writeAndSync(this.#allSynced)
     else if (this.#file !== null && this.#isWriteDue) this.#write(this.#file)
     else if (this.#closing !== null) this.#finishClosing(this.#closing)
+    else if (this.#file !== null && this.#waiters.size > 0 && this.#syncs === 0) this.#sync(this.#file)
   }
 
   get #isWriteDue(): boolean {
@@ -612,7 +613,8 @@ export class DiskLog implements StoreLog {
         else this.#writeFailed(error)
       }
       ended?.()
-      if (file === this.#file && this.syncsWrites) this.#sync(file, () => this.#stepEnded())
+      const isAwaited = this.syncsWrites || this.#waiters.size > 0
+      if (file === this.#file && isAwaited) this.#sync(file, () => this.#stepEnded())
       else this.#stepEnded()
     }
     // Pass `true` to mark the write as urgent, so that it does not queue behind syncs and
@@ -687,7 +689,7 @@ export class DiskLog implements StoreLog {
       }
       done()
       this.#syncEarly()
-      if (this.#closing !== null) this.#proceed()
+      if (this.#closing !== null || this.#waiters.size > 0) this.#proceed()
     })
   }
 

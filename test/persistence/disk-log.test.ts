@@ -142,6 +142,40 @@ test('with always, the writes of a turn share one sync, and are on disk when the
   for (let i = 1; i <= 50; i++) assert.is(after.versionOf(`k${i}`), i)
 })
 
+for (const sync of ['everysec', 'no'] as const)
+  for (const [when, beforeMs] of [
+    ['before', 0],
+    ['after', 200],
+  ] as const)
+    test(`with ${sync}, a wait that begins ${when} the write to the file starts a sync`, async () => {
+      const clock = new FakeClock()
+      const process = await Process.start(clock, new FakeDisk(clock), sync)
+      clock.advance(1100)
+      process.write('k', 'v', 1)
+      clock.advance(beforeMs)
+      const answers: boolean[] = []
+      process.log.whenSynced(100, (isSynced) => answers.push(isSynced))
+      clock.advance(100)
+      assert.equal(answers, [true])
+      const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
+      assert.is(after.versionOf('k'), 1)
+    })
+
+test('with no, a wait for a sync ends although its write is in the previous log file', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock), 'no')
+  clock.advance(1000)
+  process.write('k', 'v', 1)
+  clock.advance(1000)
+  process.disk.fault = (_number, call) => (call.includes('snapshot') ? 10_000 : 0)
+  assert.ok(process.log.rewrite())
+  clock.advance(10)
+  const answers: boolean[] = []
+  process.log.whenSynced(100, (isSynced) => answers.push(isSynced))
+  clock.advance(100)
+  assert.equal(answers, [true])
+})
+
 test('entries that were dropped or evicted stay away', async () => {
   const clock = new FakeClock()
   const process = await Process.start(clock, new FakeDisk(clock))

@@ -9,7 +9,8 @@
  * In a failover, a complete copy is preferred over a partial one, so a write that only a partial
  * copy has would be lost. Therefore, while a slot has a responsive in-sync replica, such a replica
  * must acknowledge each write. A store also waits until the in-sync set of the slot allows the
- * confirmation (`in-sync-sets.ts`). The only pod of a store waits for nothing but that set.
+ * confirmation (`in-sync-sets.ts`), and for its own volume if that set lists no replica. The only
+ * pod of a store waits for nothing but that set.
  *
  * Consecutive writes to a slot that travel in the same messages share one wait.
  */
@@ -39,7 +40,7 @@ interface Stream extends Pick<ReplicationSender, 'writtenSequence' | 'isLeaving'
   readonly state: ReplicaState
 }
 
-type Sets = Pick<InSyncSets, 'confirms' | 'confirmsAlone' | 'isOnlyPod' | 'listeners' | 'reviewSoon'>
+type Sets = Pick<InSyncSets, 'confirms' | 'confirmsAlone' | 'isOnlyPod' | 'listeners' | 'reviewSoon' | 'whenDurable'>
 
 export class AckWaiters {
   readonly #clock: Clock
@@ -125,6 +126,7 @@ export class AckWaiters {
     const cancels: (() => void)[] = []
     let isVoid = false
     let isHeld = false
+    let isAllowed = false
     let over = false
     const finish = (confirmed: boolean): void => {
       if (over) return
@@ -136,12 +138,15 @@ export class AckWaiters {
       for (const done of callbacks.splice(0)) done(confirmed)
     }
     const confirm = (): void => {
+      if (isAllowed || over) return
       // A replica can acknowledge the write first, and be found in sync afterwards.
       const inSync: string[] = []
       for (const one of held)
         if (complete.includes(one) || one.state(slot) === ReplicaState.InSync) inSync.push(one.peer.name)
-      if (isHeld ? this.#sets.confirms(slot, term, inSync) : this.#sets.confirmsAlone(slot, term)) finish(true)
-      else if (!over) this.#sets.listeners.add(confirm)
+      isAllowed = isHeld ? this.#sets.confirms(slot, term, inSync) : this.#sets.confirmsAlone(slot, term)
+      if (!isAllowed) this.#sets.listeners.add(confirm)
+      else if (isHeld) this.#sets.whenDurable(slot, timeoutMs, finish)
+      else finish(true)
     }
     const timer = this.#clock.after(timeoutMs, () => finish(false))
     if (this.#sets.isOnlyPod) {

@@ -34,7 +34,7 @@ import {
 } from '../core/messages.ts'
 import { addToGroup } from '../core/slot-table.ts'
 import { CALL_TIMEOUT_MS } from '../options.ts'
-import { mayConfirm } from '../ownership/in-sync-rule.ts'
+import { mayConfirm, mustSync } from '../ownership/in-sync-rule.ts'
 import type { MajorityLease } from '../ownership/majority-lease.ts'
 import type { ReplicationSender } from '../stream/sender.ts'
 import type { Replicas } from './replicas.ts'
@@ -101,6 +101,18 @@ export class InSyncSets {
     const set = this.of(slot)
     if (set === null || !sameHistory(set.term, term) || !mayConfirm(set, replicas)) return false
     return this.#proposals(slot).every((proposal) => mayConfirm(proposal, replicas))
+  }
+
+  /**
+   * Calls `done` once a write that `confirms` allows would survive a crash of this member. That
+   * takes a sync of its volume if the slot's set, or a proposed one, lists no replica.
+   */
+  whenDurable(slot: number, timeoutMs: number, done: (isDurable: boolean) => void): void {
+    const { partition, store } = this.#context
+    const set = this.of(slot)
+    const needsSync = partition === 'refuse' && (set === null || mustSync(set) || this.#proposals(slot).some(mustSync))
+    if (needsSync && store.log !== null) store.log.whenSynced(timeoutMs, done)
+    else done(true)
   }
 
   /**

@@ -109,6 +109,14 @@ const HISTORIES: Record<Exclude<Exemption, 'clocks' | 'no room'>, readonly [Hist
       },
       'the key of a cache is older': { missingMs: null, evictionPolicy: 'noeviction' },
       'a store has volumes': { ...SAFEST, disks: true },
+      'a store has confirmed the write while its copies were replaced': {
+        ...SAFEST,
+        disks: true,
+        ends: [
+          [9000, OTHER],
+          [11_000, WRITER],
+        ],
+      },
     },
   ],
   partition: [

@@ -207,7 +207,7 @@ export class Exemptions {
    * A member with a copy has ended while the others were missing or out of reach, or all copies
    * were cut off. In a store, a key then has the value of the last complete copy.
    */
-  #hasLostCopies({ key, write, seen, missingMs }: Omission): boolean {
+  #hasLostCopies({ key, write, seen, missingMs, fate }: Omission): boolean {
     const { disks, kind } = this.#settings
     const past = this.#past
     const since = { fromMs: write.fromMs, toMs: missingMs ?? seen.toMs }
@@ -224,9 +224,12 @@ export class Exemptions {
       (past.givenUpMs[slot] ?? []).some((ms) => ms <= end.atMs && past.lackedCopies({ fromMs: ms, toMs: ms }, end))
     const isLoss = (end: End): boolean =>
       isWithin(end.atMs, since) && end.copies.has(slot) && wasLast(end) && (missingMs !== null || mayBeOlder(end))
-    // A store waits for volumes, so only a write that was not synced can be lost.
+    // A store waits for volumes, so only a write that was not synced can be lost. A confirmed write
+    // is synced or in two complete copies, so its loss takes two faults after it.
+    const faults = past.ends.filter(({ atMs }) => isWithin(atMs, since)).length + past.disturbances(since).length
+    const isSafe = fate === 'confirmed' && faults < 2
     const isOnVolume = (end: End): boolean =>
-      this.#isStore && disks && !past.hasLostVolume && end.atMs - write.toMs > SYNCED_MS
+      this.#isStore && disks && !past.hasLostVolume && (isSafe || end.atMs - write.toMs > SYNCED_MS)
     if (past.ends.some((end) => isLoss(end) && !isOnVolume(end))) return true
     if (missingMs === null || this.#isStore) return false
     return this.#divisions(key, since).some((division) => !past.cutOffOnlyOne(division))

@@ -283,6 +283,12 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 138,
   },
+  'only-copy-not-synced': {
+    consequence: 'a power cut of the primary loses the writes that partial copies have confirmed',
+    rewrites: [{ file: 'replication/ownership/in-sync-rule.ts', find: 'members.length < 2', replace: 'false' }],
+    file: 'only-complete-copy.test.ts',
+    test: 'a power cut of the primary loses no write while',
+  },
   'substitute-confirms-early': {
     consequence: 'a replica takes over without the writes that its substitute has confirmed',
     rewrites: [
