@@ -16,13 +16,13 @@ export type Rule = (typeof RULES)[number]
 export const DECISIONS: Readonly<Record<string, readonly [string, string]>> = {
   'unlisted-copy-counts': ['set.members.includes(name) && copy', 'copy'],
   'older-copy-counts': [' && holds(copy, set, order)', ''],
-  'one-holder-is-enough': ['Math.max(1, set.members.length - 1)', '1'],
+  'one-copy-is-enough': ['Math.max(1, set.members.length - 1)', '1'],
   'unsynced-replica-counts': ["(refuses && since === 'crashed')", 'false'],
   'only-copy-not-synced': ['members.length < 2', 'false'],
-  'old-copy-serves': ['!fitsPowerCut(answers, holders, set, syncsWrites)', 'false'],
-  'power-cut-needs-operator': ['!fitsPowerCut(answers, holders, set, syncsWrites)', 'true'],
-  'new-volume-testifies': ['2 * witnesses.length >= set.voters', 'true'],
-  'stopped-replica-counts': [" && holders.some(({ since }) => since === 'running' || since === 'crashed')", ''],
+  'outdated-copy-serves': ['!fitsPowerCut(answers, listedCopies, set, syncsWrites)', 'false'],
+  'power-cut-needs-operator': ['!fitsPowerCut(answers, listedCopies, set, syncsWrites)', 'true'],
+  'new-volume-counts': ['2 * withSet.length >= set.voters', 'true'],
+  'stopped-replica-counts': [" && listedCopies.some(({ since }) => since === 'running' || since === 'crashed')", ''],
   'new-volume-starts-empty': ['hasVolumes ? absent', 'hasVolumes ? []'],
   'nearest-copy-wins': ['compareStamps(a.position, b.position)', '0'],
 }

@@ -180,7 +180,7 @@ test('copies of a restarted member are reported as partial during the sync, and 
   run.runUntil(
     () => !slotMap(watcher).some((slot) => slot.startsWith('jackdaw-2') || slot.startsWith('null')),
     15_000,
-    'the takeover',
+    'the failover',
   )
   const back = run.start('jackdaw-2')
   const partial = { own: false, others: false }

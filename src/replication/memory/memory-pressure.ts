@@ -302,7 +302,7 @@ export class MemoryPressure {
     // Stand-in copies are emptied when memory is short. A copy is not a stand-in if its primary is
     // gone or leaving, because this member may need it to take the slot over. The exception is a
     // leaving primary that brings the slot back on its volume. It does not apply without replicas,
-    // where every rolling update depends on these takeovers.
+    // where every rolling update depends on these failovers.
     const returnsWithSlot = view().isLeaving(primary) && store.log !== null && view().replicas > 0
     if (!view().isAvailable(primary) && !returnsWithSlot) return false
     return !view().isAssigned(slot, self().name, ring)

@@ -114,9 +114,9 @@ interface Circumstances extends Attendance {
   readonly waitsFromMs: number
 }
 
-/** The decision to take over one slot: with which copy, and under which kind of term. */
-interface Takeover {
-  /** The highest known term of the slot, which the takeover replaces. */
+/** The decision to become primary of one slot: with which copy, and under which kind of term. */
+interface Promotion {
+  /** The highest known term of the slot, which the promotion replaces. */
   readonly known: Term | null
   /**
    * The copy of the slot with which this member starts as primary. `null` if the slot starts empty.
@@ -168,7 +168,7 @@ export class Failover {
   /** Since when this member has seen less than half of the members, in monotonic ms. */
   #fewSinceMs = Number.POSITIVE_INFINITY
   /**
-   * Increases when all failovers are cancelled, so that a takeover in progress notices and stops.
+   * Increases when all failovers are cancelled, so that a promotion in progress notices and stops.
    */
   #attempt = 0
   #notBeforeMs = 0
@@ -418,7 +418,7 @@ export class Failover {
     const circumstances = this.#circumstances(round)
     this.isUnused = circumstances.isUnused
     const waits: Record<Wait, number> = { unknown: 0, few: 0, better: 0, absent: 0, served: 0 }
-    const takeovers = new Map<number, Takeover>()
+    const promotions = new Map<number, Promotion>()
     const [waitingSlots, needingTakeover, awaited] = [new SlotSet(), new SlotSet(), new Set<string>()]
     const { name } = self()
     for (const slot of round.slots.copy().retainAll(this.#unownedSlots)) {
@@ -428,7 +428,7 @@ export class Failover {
       const offers = answers.filter((answer): answer is Answer & Offer => answer.copy !== null)
       const decision = this.#decideSlot(slot, offers, verdict, round, circumstances)
       if (typeof decision === 'string') waits[decision]++
-      else takeovers.set(slot, decision)
+      else promotions.set(slot, decision)
       if (decision !== 'absent') continue
       waitingSlots.add(slot)
       if (verdict.needsTakeover) needingTakeover.add(slot)
@@ -447,12 +447,12 @@ export class Failover {
     this.needingTakeover = needingTakeover
     this.awaited = names
     this.#waitingSlots = waitingSlots
-    const hasBallots = circumstances.quorum === 'most' && this.#castBallots(takeovers)
-    if (takeovers.size > 0) {
-      const lost = [...takeovers.values()].filter(({ isLost }) => isLost).length
-      logger.info({ slots: takeovers.size, lost, quorum: circumstances.quorum === 'most' }, BECAME_PRIMARY)
+    const hasBallots = circumstances.quorum === 'most' && this.#castBallots(promotions)
+    if (promotions.size > 0) {
+      const lost = [...promotions.values()].filter(({ isLost }) => isLost).length
+      logger.info({ slots: promotions.size, lost, quorum: circumstances.quorum === 'most' }, BECAME_PRIMARY)
       if (lost > 0) logger.warn({ slots: lost }, LOST)
-      this.#takeOver(takeovers, new Map())
+      this.#promote(promotions, new Map())
     }
     // Usually the news of the primary's death is on its way to the others.
     if (waits.served > 0) this.#notBeforeMs = nowMs + RETRY_MS
@@ -482,17 +482,17 @@ export class Failover {
 
   /**
    * In a store, casts a ballot for each slot that has none of this process yet, and removes the
-   * slot from `takeovers`. The next round asks with these ballots. Returns whether there are any.
+   * slot from `promotions`. The next round asks with these ballots. Returns whether there are any.
    */
-  #castBallots(takeovers: Map<number, Takeover>): boolean {
+  #castBallots(promotions: Map<number, Promotion>): boolean {
     const { partition, table } = this.#context
     if (partition === 'serve') return false
     const [terms, ballots] = [new Map<string, Term>(), new Map<Term, Term>()]
     table.batch(() => {
-      for (const [slot, takeover] of takeovers) {
-        if (takeover.known !== null && this.#ballots.has(takeover.known)) continue
-        table.adopt(slot, ballots.getOrInsertComputed(this.#termFor(takeover, terms), ballotOf))
-        takeovers.delete(slot)
+      for (const [slot, promotion] of promotions) {
+        if (promotion.known !== null && this.#ballots.has(promotion.known)) continue
+        table.adopt(slot, ballots.getOrInsertComputed(this.#termFor(promotion, terms), ballotOf))
+        promotions.delete(slot)
       }
     })
     for (const [term, ballot] of ballots) this.#ballots.set(ballot, term)
@@ -530,7 +530,7 @@ export class Failover {
     verdict: Verdict,
     round: Round,
     circumstances: Circumstances,
-  ): Takeover | Wait {
+  ): Promotion | Wait {
     const { leaving, members, partition, self, startWaitMs, table } = this.#context
     const { quorum, isAnyUnknown, isUnused, areAllStarting, waitsFromMs } = circumstances
     const known = table.term(slot)
@@ -639,23 +639,23 @@ export class Failover {
   }
 
   /**
-   * Makes this member primary of the slots in `takeovers`. At most `MAX_TAKEN_SLOTS` are taken in
+   * Makes this member primary of the slots in `promotions`. At most `MAX_TAKEN_SLOTS` are taken in
    * one turn of the event loop, and the rest in later turns. Slots that are taken over under the
    * same conditions share one new term, so `terms` caches the new terms across these turns.
    */
-  #takeOver(takeovers: Map<number, Takeover>, terms: Map<string, Term>): void {
+  #promote(promotions: Map<number, Promotion>, terms: Map<string, Term>): void {
     const { clock, discards, hybrid, members, table } = this.#context
     const { lostSlots, streams } = this.#parts
     const groups = new Map<Term, SlotSet>()
     let count = 0
-    for (const [slot, takeover] of takeovers) {
-      const { known, copy, isLost } = takeover
-      if (table.term(slot) !== known || !this.#unownedSlots.has(slot)) takeovers.delete(slot)
+    for (const [slot, promotion] of promotions) {
+      const { known, copy, isLost } = promotion
+      if (table.term(slot) !== known || !this.#unownedSlots.has(slot)) promotions.delete(slot)
       else if (count < MAX_TAKEN_SLOTS) {
         if (!streams.old.putBack(slot)) continue
         // The chosen copy was lost meanwhile, so the next round must choose again.
         if (copy?.isComplete && !table.isCopyComplete(slot)) {
-          takeovers.delete(slot)
+          promotions.delete(slot)
           continue
         }
         // Without a usable copy, the slot starts empty, and leftover entries are removed. As an
@@ -665,24 +665,24 @@ export class Failover {
         if (!keeps && table.hasCopy(slot)) streams.discard(slot)
         if (discards.slots.has(slot)) continue
         count++
-        takeovers.delete(slot)
-        const term = (known && this.#ballots.get(known)) ?? this.#termFor(takeover, terms)
+        promotions.delete(slot)
+        const term = (known && this.#ballots.get(known)) ?? this.#termFor(promotion, terms)
         if (isLost) lostSlots.lost(slot, Math.max(term.ms, hybrid.stampMs()))
         addToGroup(groups, term, slot)
       }
     }
     for (const [term, slots] of groups) this.#take(slots, term)
     const attempt = this.#attempt
-    if (takeovers.size === 0) return
+    if (promotions.size === 0) return
     if (count > 0) this.#notBeforeMs = clock.now() + YIELD_TO_BETTER_COPY_MS
     clock.after(count === 0 ? RETRY_MS : 0, () => {
       if (this.#context.isFenced() || attempt !== this.#attempt) return
       this.#findUnowned(clock.now())
-      this.#takeOver(takeovers, terms)
+      this.#promote(promotions, terms)
     })
   }
 
-  #termFor({ known, copy, hasQuorum }: Takeover, terms: Map<string, Term>): Term {
+  #termFor({ known, copy, hasQuorum }: Promotion, terms: Map<string, Term>): Term {
     const { hybrid, self } = this.#context
     const source = copy && { name: copy.term.name, generation: copy.term.generation }
     const fork = copy?.position

@@ -8,11 +8,12 @@
  * A failover needs two proofs:
  *
  * 1. The copies that have answered have all these writes. So at most one of the set may be missing.
- * 2. No later set exists. A set is recorded either by a majority or by all members that run, so
- *    the members that have answered must rule out both.
+ * 2. No later set exists. A set is recorded either by a majority, or by a lone writer: a member
+ *    that continues without a majority, because it knows that all others have stopped. The answers
+ *    must rule out both.
  *
  * If all members have answered and a proof is still lacking, a store with volumes waits for an
- * operator, as Kafka does without unclean leader elections.
+ * operator's takeover, as Kafka does without unclean leader elections.
  */
 import { compareStamps } from '../../model/version.ts'
 import { compareHistories, compareTerms, sameHistory, type Term } from '../../placement/index.ts'
@@ -60,8 +61,9 @@ export interface Verdict {
 export function judge(answers: readonly Answer[], attendance: Attendance): Verdict {
   const { absent, hasVolumes, refuses, mayReturn, running, syncsWrites } = attendance
   const order = refuses ? compareTerms : compareHistories
-  const witnesses = answers.filter(({ inSync }) => inSync !== null)
-  const set = witnesses.reduce<InSyncSet | null>(
+  // A member with a new volume has no set, so its answer says nothing about later sets.
+  const withSet = answers.filter(({ inSync }) => inSync !== null)
+  const set = withSet.reduce<InSyncSet | null>(
     (latest, { inSync }) => laterSet(latest, inSync as InSyncSet, order),
     null,
   )
@@ -69,43 +71,44 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
   if (set === null)
     return { set, awaited: hasVolumes ? absent : refuses ? running : [], isWhole: false, needsTakeover: false }
 
-  const holders = answers.filter(
+  // The members of the set that have answered, and still have the copy that the set lists.
+  const listedCopies = answers.filter(
     ({ name, copy }) => set.members.includes(name) && copy !== null && holds(copy, set, order),
   )
   // A replica confirms writes before they are on its volume. After a crash, its restored copy can
   // therefore lack any number of confirmed writes.
   const mayLag = (since: Since): boolean => syncsWrites || (refuses && since === 'crashed')
-  const durable = holders.filter(
+  const durable = listedCopies.filter(
     ({ name, copy, since }) => !mayLag(since) || !copy?.isRestored || copy.term.name === name,
   )
-  const areAllHere = holders.length === set.members.length
+  const areAllHere = listedCopies.length === set.members.length
   const hasAllWrites = areAllHere || durable.length >= Math.max(1, set.members.length - 1)
 
   // Rule out that a majority has recorded a later set. Without volumes, a restart forgets the sets,
   // so the caller's quorum must suffice. A store also counts its current members, because it may
   // have grown since this set, and a failing volume would not have recorded that.
-  const hasGrown = refuses && witnesses.length + absent.length > set.voters
-  const excludesMajority =
-    !hasVolumes || (hasGrown ? witnesses.length > absent.length : 2 * witnesses.length >= set.voters)
-  // A missing holder can have gone on without a majority if all these members were known to have
-  // stopped. It has certainly gone on for a moment after the other holders had left.
-  const isAnyRunning = witnesses.some(({ since }) => since === 'running')
-  const crashed = witnesses.filter(({ since }) => since === 'crashed').length
-  const wasWatched = isAnyRunning || 2 * crashed > set.voters
-  const excludesRemnant =
-    areAllHere || (wasWatched && holders.some(({ since }) => since === 'running' || since === 'crashed'))
+  const hasGrown = refuses && withSet.length + absent.length > set.voters
+  const rulesOutMajority = !hasVolumes || (hasGrown ? withSet.length > absent.length : 2 * withSet.length >= set.voters)
+  // An absent member of the set may have accepted writes alone, if it knew that all others had
+  // stopped. It has certainly done so for a moment if the rest of the set left in order.
+  const isAnyRunning = withSet.some(({ since }) => since === 'running')
+  const crashed = withSet.filter(({ since }) => since === 'crashed').length
+  // A member that runs, or a majority that crashed, has never announced a stop.
+  const someDidNotLeave = isAnyRunning || 2 * crashed > set.voters
+  const rulesOutLoneWriter =
+    areAllHere || (someDidNotLeave && listedCopies.some(({ since }) => since === 'running' || since === 'crashed'))
 
   // A cache waits neither for ever nor for scaled-down pods. So after a stop of all members, any
-  // absent one may have started earlier and gone on alone. Only a power cut of a majority is
-  // exempt.
-  const excludesEarlyStart = refuses || isAnyRunning || 2 * crashed > witnesses.length + absent.length
+  // absent one may have started earlier and accepted writes alone. Only a power cut of a majority
+  // is exempt.
+  const rulesOutEarlyStart = refuses || isAnyRunning || 2 * crashed > withSet.length + absent.length
 
-  const isProven = hasAllWrites && excludesMajority && excludesRemnant && excludesEarlyStart
+  const isProven = hasAllWrites && rulesOutMajority && rulesOutLoneWriter && rulesOutEarlyStart
   const awaited = isProven ? [] : [...new Set([...set.members, ...absent])].filter(mayReturn)
-  const isWhole = hasAllWrites && excludesRemnant
+  const isWhole = hasAllWrites && rulesOutLoneWriter
   const needsTakeover =
-    refuses && hasVolumes && !isWhole && awaited.length === 0 && !fitsPowerCut(answers, holders, set, syncsWrites)
-  if (needsTakeover) awaited.push(...set.members.filter((name) => !holders.some((holder) => holder.name === name)))
+    refuses && hasVolumes && !isWhole && awaited.length === 0 && !fitsPowerCut(answers, listedCopies, set, syncsWrites)
+  if (needsTakeover) awaited.push(...set.members.filter((name) => !listedCopies.some((listed) => listed.name === name)))
   return { set, awaited, isWhole, needsTakeover }
 }
 
@@ -116,14 +119,14 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
  */
 function fitsPowerCut(
   answers: readonly Answer[],
-  holders: readonly Answer[],
+  listedCopies: readonly Answer[],
   set: InSyncSet,
   syncsWrites: boolean,
 ): boolean {
   const hasNewVolume = set.members.some((member) => !answers.find(({ name }) => name === member)?.inSync)
-  // After one holder left, another may have become primary without a majority. Only that primary's
-  // volume would record this, and it may be the volume that was replaced.
-  if (hasNewVolume && holders.some(({ since }) => since === 'left')) return false
+  // After one member of the set left, another may have become primary without a majority. Only that
+  // primary's volume would record this, and it may be the volume that was replaced.
+  if (hasNewVolume && listedCopies.some(({ since }) => since === 'left')) return false
   let last = set.term
   for (const { copy } of answers) if (copy !== null && compareTerms(copy.term, last) > 0) last = copy.term
   const isRecent = (copy: Copy | null): boolean =>
@@ -162,7 +165,7 @@ export function takeoverCandidates(offers: readonly Offer[], set: InSyncSet | nu
 }
 
 /**
- * Orders the copies of a store. The result is positive if `a` should take over rather than `b`.
+ * Orders the copies of a store. The result is positive if a failover should prefer `a` to `b`.
  * Each history of a store begins with all confirmed writes of the earlier ones.
  */
 export function compareCopies(a: Copy, b: Copy): number {
@@ -188,7 +191,7 @@ export function mustSync({ members }: InSyncSet): boolean {
   return members.length < 2
 }
 
-/** Whether the copy is still the one that the set lists, and not an emptied or an older one. */
+/** Whether the copy is still the one that the set lists, and not an emptied or an outdated one. */
 function holds({ isComplete, position, term }: Copy, set: InSyncSet, order: typeof compareHistories): boolean {
   return isComplete && (sameHistory(term, set.term) ? compareStamps(position, set) : order(term, set.term)) >= 0
 }

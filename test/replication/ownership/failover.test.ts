@@ -201,7 +201,7 @@ test('in a store, another copy waits until no listed one can return, or an opera
   }
 })
 
-test('after a stop of all, a cache waits for the absent volumes, and then prefers a miss to an old copy', () => {
+test('after a stop of all, a cache waits for the absent volumes, and then prefers a miss to an outdated copy', () => {
   const restored = (...listed: string[]): Scene =>
     new Scene({ own: copyAt(1000, { isRestored: true }), known: null, listed })
   const last = restored('me')

@@ -44,7 +44,7 @@ const CASES: readonly (readonly [string, string, Answered, string])[] = [
   ['the primary goes on if the volume of a replica is lost', 'abc', { a: 'crashed', b: 'crashed', c: 'empty' }, 'lost'],
   ['a majority that has left waits for the last member', 'ab', { b: 'crashed', c: 'left' }, 'a'],
   ['a pod without a listed copy is not awaited', 'ab', { a: 'left', b: 'left' }, 'whole'],
-  ['a new volume is no witness', 'ab', { b: 'running', c: 'empty' }, 'a'],
+  ['a new volume rules out no later set', 'ab', { b: 'running', c: 'empty' }, 'a'],
   ['new volumes wait for the old one', 'a', { b: 'empty', c: 'empty' }, 'a'],
   [
     'an operator must act if all have returned without the data',

@@ -315,7 +315,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'early-start-ignored': {
     consequence: 'volumes from before a scale-down undo the writes of the pod that went on alone',
-    rewrites: [{ file: 'replication/ownership/in-sync-rule.ts', find: ' && excludesEarlyStart', replace: '' }],
+    rewrites: [{ file: 'replication/ownership/in-sync-rule.ts', find: ' && rulesOutEarlyStart', replace: '' }],
     file: 'volumes.test.ts',
     test: 'old volumes do not silently undo what a single pod has written between two stops of all (serve)',
   },

@@ -25,7 +25,7 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [100145, 'a write just after a transfer did not wait for the old primary, which alone could confirm it'],
   [120982, 'a member that started a slot empty reported its earlier writes as conflicts'],
   [121379, 'after a ballot, a former primary without a copy reported the writes that it had handed over'],
-  [121610, 'a minority reported writes from before its own takeover to the primary that had them'],
+  [121610, 'a minority reported writes from before its own failover to the primary that had them'],
   [122802, 'a member that had been deaf took over the slots of a primary that only it considered dead'],
 ])
 
