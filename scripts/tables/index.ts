@@ -100,10 +100,12 @@ function errors(): string {
     String(row.http),
     code(row.resp),
     GRPC_NAMES[row.grpc] ?? String(row.grpc),
+    row.fault,
     row.touched,
+    row.stopsWrites ? 'yes' : 'no',
     row.meaning,
   ])
-  return table(['code', 'HTTP', 'RESP', 'gRPC', 'changed data', 'meaning'], rows)
+  return table(['code', 'HTTP', 'RESP', 'gRPC', 'fault', 'changed data', 'stops writes', 'meaning'], rows)
 }
 
 function metrics(): string {

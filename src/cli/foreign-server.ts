@@ -19,9 +19,9 @@ export function isUnreadableDump(error: unknown): boolean {
 
 /** True if the key, the value or an argument exceeds a limit of the server. */
 export function isTooLarge(error: unknown): boolean {
-  return (
-    error instanceof ValueTooLargeError || (error instanceof ServerError && error.message.includes('over the limit'))
-  )
+  if (!(error instanceof ServerError)) return error instanceof ValueTooLargeError
+  // Jackdaw 0.5.0 has only the text.
+  return error.replyCode === 'OVERLIMIT' || error.message.includes('over the limit')
 }
 
 /**

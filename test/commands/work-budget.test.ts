@@ -49,7 +49,7 @@ test('a write that runs out of time leaves the value as it was', () => {
     const before = stored(words[1] as string).valueBytes()
     assert.equal(
       slowly(() => speaker.say(...words)),
-      `-ERR ${TOO_COSTLY.message}\r\n`,
+      `-OVERLIMIT ${TOO_COSTLY.message}\r\n`,
     )
     assert(
       stored(words[1] as string)

@@ -57,7 +57,7 @@ test('RESTORE refuses damaged values', () => {
       const wrong = `${hex.slice(0, length)}ff${hex.slice(length + 2)}`
       assert.match(
         speaker.say('RESTORE', 'k', 0, payloadOf(wrong).toString('latin1'), 'REPLACE'),
-        /^(\+OK|-ERR Bad data format)\r\n$/,
+        /^(\+OK|-ERR Bad data format|-OVERLIMIT .*)\r\n$/,
       )
       speaker.say('DEL', 'k')
     }
@@ -66,10 +66,7 @@ test('RESTORE refuses damaged values', () => {
 
 test('compressed strings cannot take more memory than the limit', () => {
   const speaker = new Speaker()
-  assert.is(
-    speaker.say('RESTORE', 'k', 0, payloadOf('00c30380ffffffff000000').toString('latin1')),
-    '-ERR Bad data format\r\n',
-  )
+  assert.match(speaker.say('RESTORE', 'k', 0, payloadOf('00c30380ffffffff000000').toString('latin1')), /^-OVERLIMIT /)
 })
 
 /** Commands that create values of all types and of all encodings. */

@@ -83,8 +83,9 @@ test('random members are all equally probable, and differ unless the count is ne
 test('repeated members cannot take more memory than the limit', () => {
   const speaker = new Speaker()
   speaker.say('SADD', 'k', 'x'.repeat(100_000))
-  assert.match(speaker.say('SRANDMEMBER', 'k', -1_000_000), /^-ERR .*too large/)
-  assert.match(speaker.say('SRANDMEMBER', 'k', -1_000_001), /^-ERR value is out of range/)
+  assert.match(speaker.say('SRANDMEMBER', 'k', -1_000_000), /^-OVERLIMIT .*too large/)
+  assert.match(speaker.say('SRANDMEMBER', 'k', -1_000_001), /^-OVERLIMIT value is out of range/)
+  assert.match(speaker.say('SRANDMEMBER', 'k', '-9223372036854775808'), /^-ERR value is out of range/)
 })
 
 const CONVERSATION = `SADD s a b c a

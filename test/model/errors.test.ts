@@ -1,7 +1,9 @@
 /** The error table. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { serverErrorOf } from '../../packages/client/src/errors.ts'
 import { CacheError, ERRORS, type ErrorCode, publicCode } from '../../src/model/errors.ts'
+import { OVERLOADED } from '../../src/requests/work-limit.ts'
 
 const test = suite('errors')
 
@@ -41,6 +43,12 @@ test('an error after a possible execution has no code that clients retry', () =>
     const { resp, grpc, touched } = ERRORS[code]
     if (touched !== 'no') assert.ok(resp !== 'TRYAGAIN' && grpc !== 14, code)
   }
+})
+
+test('the client knows from the code alone what an error has changed, and whether to retry', () => {
+  for (const code of CODES) assert.is(serverErrorOf(`${ERRORS[code].resp} text`).touched, ERRORS[code].touched, code)
+  assert.ok(serverErrorOf(`${OVERLOADED.row.resp} text`).transient)
+  assert.not.ok(serverErrorOf('INTERNAL text').transient)
 })
 
 test('public codes are lower case and unique', () => {

@@ -223,9 +223,9 @@ test('the limits of requests and connections apply to the protocols', async () =
   const { http, resp, text } = member.ports
   const value = 'v'.repeat(1000)
   assert.is((await call(http, '/set', { body: '{"k":1}'.padEnd(9000) })).status, 413)
-  assert.match(await member.ask(`MSET${` k ${value}`.repeat(20)}`), /^-ERR/)
+  assert.match(await member.ask(`MSET${` k ${value}`.repeat(20)}`), /^-OVERLIMIT/)
   await member.ask(`SET k ${value}`)
-  assert.match(await member.ask(`MGET${' k'.repeat(400)}`), /^-ERR/)
+  assert.match(await member.ask(`MGET${' k'.repeat(400)}`), /^-OVERLIMIT/)
   await servers.pass(100)
   let closed = 0
   for (const port of [http, resp, text]) for (let i = 0; i < 4; i++) void raw(port, '').then(() => closed++)

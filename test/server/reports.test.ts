@@ -29,7 +29,7 @@ test('the work budget of a command is measured in CPU time', async () => {
   const usage = mock.method(process, 'threadCpuUsage', () => cpu)
   assert.is(await member.ask('SORT list LIMIT 0 1'), '*1 $1 1')
   usage.mock.mockImplementation(() => ({ ...cpu, user: 1e6 * usage.mock.callCount() }))
-  assert.is(await member.ask('SORT list LIMIT 0 1'), `-ERR ${TOO_COSTLY.message}`)
+  assert.is(await member.ask('SORT list LIMIT 0 1'), `-OVERLIMIT ${TOO_COSTLY.message}`)
 })
 
 test('large buffers cause a garbage collection', async () => {

@@ -189,7 +189,7 @@ test('scripts use any key of the database through any member, also without decla
     assert.equal([await say('KEYS *'), await say('DEL only')], ['*1 $4 only', ':1'])
     assert.match(await say('EVAL', "redis.call('set', 'k', 1) return redis.call('move', 'k', 2)", '0'), 'non local')
     assert.equal([await say('MOVE k 2'), await say('SELECT 2'), await say('GETDEL k')], [':1', '+OK', '$1 1'])
-    assert.match(await say('EVAL', write, '1', 'a'), /^-ERR .* non local key .* unshardedDatabases/)
+    assert.match(await say('EVAL', write, '1', 'a'), /^-OVERLIMIT .* non local key .* unshardedDatabases/)
     assert.equal([await say('SELECT 0'), await say('GETDEL job:1')], ['+OK', '$1 1'])
   }
 })

@@ -40,7 +40,7 @@ export class JackdawError extends Error {
 
 /** The server returned an error. */
 export class ServerError extends JackdawError {
-  /** The first word of the error: `ERR`, `WRONGTYPE`, `OOM`, `TRYAGAIN`, `NOAUTH` and others. */
+  /** The first word of the error: `ERR`, `WRONGTYPE`, `OOM`, `OVERLIMIT`, `TRYAGAIN` and others. */
   readonly replyCode: string
 
   /** `text` is the whole error reply. Use `serverErrorOf` to create the matching subclass. */
@@ -48,7 +48,7 @@ export class ServerError extends JackdawError {
     text: string,
     name: string = 'ServerError',
     code: ErrorCode = 'REFUSED',
-    touched: Touched = replyCodeOf(text) === MAY_HAVE_RUN ? 'maybe' : 'no',
+    touched: Touched = TOUCHED.get(replyCodeOf(text)) ?? 'no',
   ) {
     super(name, code, touched, text)
     this.replyCode = replyCodeOf(text)
@@ -56,7 +56,7 @@ export class ServerError extends JackdawError {
 
   /** Whether the error is temporary, so that a retry of the call may succeed. */
   get transient(): boolean {
-    return this.replyCode === 'TRYAGAIN' || this.touched === 'maybe'
+    return this.replyCode === 'TRYAGAIN' || this.replyCode === 'OUTCOMEUNKNOWN'
   }
 }
 
@@ -111,11 +111,12 @@ function replyCodeOf(text: string): string {
  */
 const PARTLY = 'were written'
 
-/**
- * The error code with which a member replies if it has forwarded a write to another member and does
- * not know whether the write was executed there.
- */
-const MAY_HAVE_RUN = 'OUTCOMEUNKNOWN'
+/** The codes after which data may have changed, as in the server's catalogue of errors. */
+const TOUCHED: ReadonlyMap<string, Touched> = new Map([
+  ['OUTCOMEUNKNOWN', 'maybe'],
+  ['INTERNAL', 'maybe'],
+  ['PARTIAL', 'yes'],
+])
 
 /**
  * A write was sent, but its response was lost, so it may or may not have been executed. The client

@@ -26,6 +26,7 @@ import { MAX_MEMORY_BYTES } from '../../scripting/index.ts'
 import { type Arguments, argumentsOf, readArguments } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
 import { errorOf, type Protocol, type ReplyWriter } from '../reply-writer.ts'
+import { splitReadKeys } from '../session/read-keys.ts'
 import type { PreparedScript, ScriptUnit, Session, Watch } from '../session/session.ts'
 import type { OneOperation, SavedOutcome } from '../table/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../table/command-table.ts'
@@ -33,6 +34,7 @@ import { keyAfter } from '../table/key-positions.ts'
 import { errorText, NO_ROOM_FOR_REPLY, outcomeBytes, writeCacheError } from '../table/outcome-reply.ts'
 import { CommandReply } from './command-reply.ts'
 import { AFTER_REFUSAL, isLimitError } from './limit-errors.ts'
+import { fromPeer, toPeer } from './limit-texts.ts'
 import { isLong, LongCommand, UNIT_PART_KEYS } from './long-command.ts'
 import { adaptTo } from './pipeline.ts'
 
@@ -228,7 +230,8 @@ export class AtomicCommands {
         encode: () => encodeCall(call),
         onResult: (received) => {
           result = decodeResult(received, commands.length)
-          if (typeof result !== 'number') result = result.map((one, i) => commands[i]?.script?.received(one) ?? one)
+          if (typeof result !== 'number')
+            result = result.map((one, i) => fromPeer(commands[i]?.script?.received(one) ?? one))
         },
         done: (error) => {
           try {
@@ -251,7 +254,8 @@ export class AtomicCommands {
    */
   serve(reader: ByteReader, cache: Cache, database: number, execute: Execute, serveScript: ServeScript): Buffer {
     const unit = { execute, database, spansSlots: false, effects: [] }
-    return encodeResult(this.#guarded(() => this.#execute(decodeRequest(reader, serveScript), cache, unit)))
+    const result = this.#guarded(() => this.#execute(decodeRequest(reader, serveScript), cache, unit))
+    return encodeResult(typeof result === 'number' ? result : result.map(toPeer))
   }
 
   /**
@@ -312,7 +316,7 @@ export class AtomicCommands {
       }
       leftBytes -= Math.max(0, one.length - SHORT_REPLY_BYTES)
       // A script that has caught the error and succeeds does not count as refused.
-      const error = errorOf(one)
+      const error = errorOf(script === undefined ? one : splitReadKeys(one).reply)
       refusesWrites ||= error !== null && (isOverLimit || isLimitError(error))
       return one
     })

@@ -122,12 +122,14 @@ export class MultiQueue {
     for (let i = 0; i < args.count; i++) packedBytes += 4 + args.length(i)
     this.#bytes += packedBytes + QUEUED_OVERHEAD_BYTES
     if (this.#bytes > this.#maxBytes) {
-      throw new ReplyError(`ERR the transaction is over the limit of ${this.#maxBytes} bytes`)
+      throw new ReplyError(`OVERLIMIT the transaction is over the limit of ${this.#maxBytes} bytes`)
     }
     const bytesPerArgument = command.action.kind === 'many' ? OPERATION_OVERHEAD_BYTES : ARGUMENT_OVERHEAD_BYTES
     this.#executionBytes += EXECUTION_OVERHEAD_BYTES + (args.count - 1) * bytesPerArgument
     if (this.#executionBytes > this.#maxExecutionBytes) {
-      throw new ReplyError('ERR the transaction has too many commands or keys for the memory of this member: split it')
+      throw new ReplyError(
+        'OVERLIMIT the transaction has too many commands or keys for the memory of this member: split it',
+      )
     }
     if (this.#lastChunk.length + packedBytes > CHUNK_BYTES) {
       // A chunk with one large command has no unused bytes, so it need not be copied.

@@ -153,6 +153,8 @@ export interface ScriptUnit {
    */
   readonly spansSlots: boolean
   readonly time: TimeBudget
+  /** True outside a transaction, where a script can be restarted as a non-atomic script. */
+  readonly mayRestart?: boolean
   /**
    * The deferred side effects of the script, such as PUBLISH. If the script is attempted several
    * times, only the effects of the last attempt run, after its writes. In each element,

@@ -188,10 +188,13 @@ export class UnknownCommandError extends ReplyError {
    * arguments, because they may be user data.
    */
   readonly subject: string
+  /** True if Redis has the command, so that its absence counts as a limit. */
+  readonly isLimit: boolean
 
-  constructor(subject: string, details: string = '') {
+  constructor(subject: string, isLimit: boolean, details: string = '') {
     super(`ERR unknown ${subject}${details}`, 'latin1')
     this.subject = subject
+    this.isLimit = isLimit
   }
 }
 
@@ -200,20 +203,20 @@ function unknownCommand(args: Arguments): UnknownCommandError {
   const reason = whyUnsupported(name.toLowerCase())
   // Start the message with the same words as the unknown-command error of Redis, because client
   // libraries recognize an unsupported command by them.
-  if (reason !== null) return new UnknownCommandError(`command '${name}': ${reason}`)
+  if (reason !== null) return new UnknownCommandError(`command '${name}': ${reason}`, true)
   let shown = ''
   for (let i = 1; i < args.count && shown.length < SHOWN_BYTES; i++) {
     shown += `'${untilZero(args, i, SHOWN_BYTES - shown.length)}' `
   }
-  return new UnknownCommandError(`command '${name}'`, `, with args beginning with: ${shown}`)
+  return new UnknownCommandError(`command '${name}'`, false, `, with args beginning with: ${shown}`)
 }
 
 /** Returns the error for an unknown subcommand. `container` is the command name in upper case. */
 function unknownSubcommand(args: Arguments, container: string): UnknownCommandError {
   const name = untilZero(args, 1, SHOWN_BYTES)
   const reason = whyUnsupported(`${container}|${name}`.toLowerCase())
-  if (reason !== null) return new UnknownCommandError(`subcommand '${name}'. ${reason}.`)
-  return new UnknownCommandError(`subcommand '${name}'`, `. Try ${container} HELP.`)
+  if (reason !== null) return new UnknownCommandError(`subcommand '${name}'. ${reason}.`, true)
+  return new UnknownCommandError(`subcommand '${name}'`, false, `. Try ${container} HELP.`)
 }
 
 /**

@@ -65,7 +65,7 @@ test('a collection larger than an argument is stored in parts, and a key over th
     const lines = await from.lines()
     const [stored, losses] = await to.load(lines.replace('"key":"set"', `"key":"${'k'.repeat(2000)}"`))
     assert.is(stored, 3)
-    assert.match(losses.join('\n'), /^k+: not stored: ERR .*over the limit.*$/)
+    assert.match(losses.join('\n'), /^k+: not stored: OVERLIMIT .*over the limit.*$/)
     assert.equal(await to.load(lines), [4, []])
     for (const read of [
       ['LRANGE', 'list', 0, -1],

@@ -183,7 +183,9 @@ test('a long queue of commands that are not cache operations does not overflow t
 test('the queue has a limit in bytes', async () => {
   const client = await (await start({ maxRequestBytes: 2000 })).client()
   client.send(`MULTI\r\n${`SET a ${'v'.repeat(900)}\r\n`.repeat(3)}EXEC\r\n`)
-  await client.expect('+OK\r\n+QUEUED\r\n+QUEUED\r\n-ERR the transaction is over the limit of 2000 bytes\r\n-EXECABORT')
+  await client.expect(
+    '+OK\r\n+QUEUED\r\n+QUEUED\r\n-OVERLIMIT the transaction is over the limit of 2000 bytes\r\n-EXECABORT',
+  )
 })
 
 test('WATCH waits for versions that come late', async () => {

@@ -1,6 +1,7 @@
 /** DUMP and RESTORE, in the format of Redis: see `rdb-value.ts`. */
 import { Flag, Op, Operation } from '../../../cache/operation.ts'
 import { MalformedError } from '../../../lib/bytes.ts'
+import { CacheError } from '../../../model/errors.ts'
 import { Cost, MAX_WORK_NS, TOO_COSTLY, work } from '../../../model/work.ts'
 import { type Arguments, PAYLOAD_AT } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
@@ -8,6 +9,7 @@ import { AT_MILLISECOND, MILLISECONDS_FROM_NOW, setExpiry } from '../arguments/e
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { ONE_KEY, on, reads, writes } from '../builders.ts'
 import type { AtomicCommand, CommandRow } from '../command.ts'
+import { failureText } from '../failure-reply.ts'
 import { errorText } from '../outcome-reply.ts'
 import { dumpValue, hasChecksum, type LoadedValue, loadValue } from './rdb-value.ts'
 
@@ -48,6 +50,8 @@ function load(payload: Buffer, maxItemBytes: number): LoadedValue {
     return loadValue(payload, maxItemBytes)
   } catch (error) {
     if (error instanceof MalformedError) throw new ReplyError('ERR Bad data format')
+    if (error instanceof CacheError && error.code === 'COLLECTION_TOO_LARGE')
+      throw new ReplyError(failureText(error.code, Op.Set))
     throw error
   }
 }

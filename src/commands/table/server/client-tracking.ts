@@ -168,7 +168,7 @@ function refuse(
     throw new ReplyError(`ERR Prefix '${prefix}' overlaps with ${which} prefix '${other}'. ${rule}`, 'latin1')
   }
   if ([...known, ...prefixes].reduce((sum, prefix) => sum + prefix.length, 0) > MAX_PREFIX_BYTES)
-    throw new ReplyError(`ERR the prefixes of a client are limited to ${MAX_PREFIX_BYTES} bytes in all`)
+    throw new ReplyError(`OVERLIMIT the prefixes of a client are limited to ${MAX_PREFIX_BYTES} bytes in all`)
 }
 
 function switched(what: string): string {

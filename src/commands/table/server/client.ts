@@ -212,7 +212,7 @@ export function nameOf(args: Arguments, i: number): string {
 
 /** Returns `null` unless the argument is printable ASCII without spaces. */
 function printable(args: Arguments, i: number): string | null {
-  if (args.length(i) > MAX_NAME_BYTES) throw new ReplyError(`ERR a name may have ${MAX_NAME_BYTES} bytes`)
+  if (args.length(i) > MAX_NAME_BYTES) throw new ReplyError(`OVERLIMIT a name may have ${MAX_NAME_BYTES} bytes`)
   const text = args.text(i, 'latin1')
   return /^[!-~]*$/.test(text) ? text : null
 }

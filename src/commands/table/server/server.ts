@@ -267,7 +267,7 @@ function lolwut({ args, session, reply }: Call): void {
 
 function configGet(call: Call): void {
   const { args, session, cache } = call
-  if (args.count - 2 > MAX_PATTERNS) throw new ReplyError(`ERR too many patterns: the limit is ${MAX_PATTERNS}`)
+  if (args.count - 2 > MAX_PATTERNS) throw new ReplyError(`OVERLIMIT too many patterns: the limit is ${MAX_PATTERNS}`)
   const { settings, keyspaceEvents } = session.server
   const found = new Set<string>()
   for (let i = 2; i < args.count; i++) {

@@ -20,7 +20,7 @@ const MAX_WATCHES = 10_000
  * flight at a time.
  */
 const WATCHES_IN_FLIGHT = 128
-const TOO_MANY_WATCHES = `ERR a client may watch ${MAX_WATCHES} keys`
+const TOO_MANY_WATCHES = `OVERLIMIT a client may watch ${MAX_WATCHES} keys`
 
 export const TRANSACTION_COMMANDS: readonly CommandRow[] = [
   {

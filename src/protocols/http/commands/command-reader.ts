@@ -109,8 +109,8 @@ export class CommandReader {
         end = start + text.copy(this.#body, start)
       }
     }
-    if (end - start > this.#maxArgumentBytes) return `ERR ${argumentTooLong(end - start, this.#maxArgumentBytes)}`
-    if (this.args.count === MAX_ARGUMENTS) return `ERR too many arguments: the limit is ${MAX_ARGUMENTS}`
+    if (end - start > this.#maxArgumentBytes) return `OVERLIMIT ${argumentTooLong(end - start, this.#maxArgumentBytes)}`
+    if (this.args.count === MAX_ARGUMENTS) return `OVERLIMIT too many arguments: the limit is ${MAX_ARGUMENTS}`
     this.args.add(start, end)
     return null
   }

@@ -361,7 +361,7 @@ export class Parser {
   }
 
   #refuse(reason: string): void {
-    this.refusal = `ERR ${reason}`
+    this.refusal = `OVERLIMIT ${reason}`
     this.#skippedBytes = 0
     this.#droppedBytes = 0
     this.args.reset(NO_BYTES)

@@ -9,8 +9,8 @@ test('MSET refuses all pairs if any one is invalid', () => {
   const good = ['a', '1', 'b', '2']
   const bad: readonly (readonly string[])[] = [['c'], ['k'.repeat(11), 'v'], ['c', 'v'.repeat(21)]]
   for (const words of bad) {
-    assert.match(speaker.say('MSET', ...good, ...words), /^-ERR /)
-    assert.match(speaker.say('MSETNX', ...good, ...words), /^-ERR /)
+    assert.match(speaker.say('MSET', ...good, ...words), /^-(ERR wrong number|OVERLIMIT) /)
+    assert.match(speaker.say('MSETNX', ...good, ...words), /^-(ERR wrong number|OVERLIMIT) /)
     assert.is(speaker.say('DBSIZE'), ':0\r\n', words.join(' '))
   }
   assert.is(speaker.say('MSET', ...good, 'k'.repeat(10), 'v'.repeat(20)), '+OK\r\n')

@@ -69,7 +69,7 @@ test('numbers keep their digits, and a bad argument fails only its command', () 
       { error: 'ERR an argument must be a string, a number or a boolean' },
       { error: 'ERR an argument must be a string, a number or a boolean' },
       { error: 'ERR an argument has an incomplete surrogate pair' },
-      { error: 'ERR an argument has 31 bytes, over the limit of 30 (maxValueBytes)' },
+      { error: 'OVERLIMIT an argument has 31 bytes, over the limit of 30 (maxValueBytes)' },
       { error: 'ERR the command is empty' },
     ])
   }))

@@ -146,10 +146,10 @@ test('a command over a limit is refused alone, however it is split, and none of 
   )
   const expected = [
     ['GET', 'a'],
-    ['ERR an argument has 1001 bytes, over the limit of 1000 (maxValueBytes)'],
+    ['OVERLIMIT an argument has 1001 bytes, over the limit of 1000 (maxValueBytes)'],
     ['GET', 'b'],
-    ['ERR an argument has 2000 bytes, over the limit of 1000 (maxValueBytes)'],
-    ['ERR the command is over 5000 bytes (maxBodyBytes)'],
+    ['OVERLIMIT an argument has 2000 bytes, over the limit of 1000 (maxValueBytes)'],
+    ['OVERLIMIT the command is over 5000 bytes (maxBodyBytes)'],
     ['PING'],
   ]
   for (const length of [1, 2, 3, 7, 64, 1000, 5000, stream.length]) {
