@@ -266,6 +266,12 @@ export interface Requester {
 const NO_LIMIT = 2 ** 30 - 1
 
 /**
+ * What a full store does with the first write of an atomic unit. `try` executes the write if it
+ * needs no memory, `refuse` fails even then, and `admit` lets the write exceed the memory limit.
+ */
+export type IfFull = 'try' | 'refuse' | 'admit'
+
+/**
  * A request for one key. The inherited version fields hold the version that `condition` compares.
  */
 export class Operation extends Item {
@@ -328,6 +334,8 @@ export class Operation extends Item {
    * key.
    */
   targetDatabase: number | null = null
+  /** Only the member that executes an atomic unit sets and reads this field. */
+  ifFull: IfFull = 'try'
 
   /**
    * Whether this operation, or the caller's previous operation on the same slot, is in a batch that
@@ -396,6 +404,7 @@ export class Operation extends Item {
     this.origin = ''
     this.isStored = false
     this.targetDatabase = null
+    this.ifFull = 'try'
     this.tagsLength = 0
     return this.setKey(NO_BYTES).setValue(NO_BYTES).setVersion(0, 0, '')
   }

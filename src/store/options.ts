@@ -18,12 +18,10 @@ export const RESERVE_SHARE = 1 / 64
 export const HEADROOM_SHARE = 1 / 32
 /**
  * Transactions and scripts that may store values are refused while the store exceeds its memory
- * limit by this share of the limit, or by this many bytes. Lower: a full store sooner refuses even
- * scripts that would free memory, such as one that drains a queue. Higher: the data of a full store
- * may not fit into memory when it is recovered from disk.
+ * limit by this many bytes. Lower: workers that store more than they remove are stopped sooner.
+ * Higher: less of `MAX_OVERDRAFT_BYTES` is left, so an atomic unit may be stored only in part.
  */
-export const OVERDRAWN_SHARE = 1 / 64
-export const OVERDRAWN_BYTES = 16 * 1024 * 1024
+export const OVERDRAWN_BYTES = 32 * 1024 * 1024
 /**
  * While at least this share of the memory is free, space for a large value is made by moving
  * entries (compaction), and not by evicting adjacent entries. Lower: more entries are moved for a

@@ -68,7 +68,6 @@ import {
   MAX_SEGMENT_BYTES,
   MIN_SEGMENT_BYTES,
   OVERDRAWN_BYTES,
-  OVERDRAWN_SHARE,
   RESERVE_SHARE,
   SEGMENTS,
   SPARE_SHARE,
@@ -425,11 +424,6 @@ export class SlabStore implements Store {
     return outcome
   }
 
-  isOverdrawn(nowMs: number): boolean {
-    const excessBytes = -this.#indexes.arena.spareGranules * GRANULE_BYTES
-    return excessBytes > Math.min(OVERDRAWN_BYTES, this.#maxMemoryBytes * OVERDRAWN_SHARE) && !this.hasSpace(nowMs)
-  }
-
   get ownSlots(): SlotSet {
     return this.#evictor.ownSlots
   }
@@ -498,8 +492,8 @@ export class SlabStore implements Store {
     return this.#evictor.victimSlot(slots)
   }
 
-  get isOverLimit(): boolean {
-    return this.#evictor.availableGranules < 0
+  get isOverdrawn(): boolean {
+    return this.#evictor.availableGranules * GRANULE_BYTES < -OVERDRAWN_BYTES
   }
 
   makeSpace(bytes: number, nowMs: number, maxSteps: number): boolean {

@@ -367,8 +367,8 @@ export interface Store {
    */
   victimSlot(slots: SlotSet, nowMs: number): number
 
-  /** Whether the entries that may not be evicted take more memory than the limit allows. O(1). */
-  readonly isOverLimit: boolean
+  /** Whether the entries that may not be evicted exceed the limit by `OVERDRAWN_BYTES`. O(1). */
+  readonly isOverdrawn: boolean
 
   /**
    * Groups the writes of a transaction or script. Once the first of these writes is stored, the
@@ -376,12 +376,6 @@ export interface Store {
    * left half done.
    */
   readonly unit: AtomicUnit
-
-  /**
-   * Whether the memory limit is exceeded by so much that no further transaction or script may store
-   * values. The check may evict entries.
-   */
-  isOverdrawn(nowMs: number): boolean
 
   /**
    * Removes the local copy of an entry that its primary has removed, but only if the copy has

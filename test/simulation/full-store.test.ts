@@ -10,7 +10,7 @@ import { Entry } from '../../src/model/entry.ts'
 import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN, slotOf } from '../../src/model/slot.ts'
 import type { EvictionPolicy } from '../../src/store/index.ts'
 import { type Cluster, cluster, type Instance } from '../support/cluster.ts'
-import { type Asked, ask, type Change, getOf, setOf } from '../support/operations.ts'
+import { type Asked, ask, type Change, deleteOf, getOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: full store')
 
@@ -340,19 +340,38 @@ function runScript({ node }: Instance, operations: readonly Operation[]): boolea
   return isDone
 }
 
-test('noeviction: scripts that use up the headroom do not stall a rolling update', () => {
+/** A full store, and the keys that scripts have stored until a member was `excessBytes` over. */
+function overdrawn(excessBytes: number): { scene: Scene; stored: string[] } {
   const scene = new Scene('noeviction')
   const tags = keysOf('tag', 64).map((tag) => `{${tag}}`)
   scene.burst(tags, 'old')
-  const keys = keysOf('key', 1.5 * CAPACITY).map((key, i) => tags[i % tags.length] + key)
-  const stored = keys.filter((key, i) => {
+  const stored: string[] = []
+  for (let i = 0; scene.members.every(({ node }) => node.internals.store.freeBytes >= -excessBytes); i++) {
     if (i % 4 === 0) scene.run.clock.advance(20)
+    const tag = tags[i % tags.length] as string
+    const key = `${tag}key-${i}`
     // The first write needs no memory, so the script is admitted.
-    return runScript(scene.primaryOf(key), [setOf(tags[i % tags.length] as string, ''), setOf(key, VALUE)])
-  })
-  assert.ok(stored.length < keys.length)
-  assert.ok(scene.members.some(({ node }) => node.internals.store.freeBytes < 0))
+    assert.ok(runScript(scene.primaryOf(key), [setOf(tag, ''), setOf(key, VALUE)]))
+    stored.push(key)
+  }
+  return { scene, stored }
+}
+
+test('noeviction: scripts that use up the headroom do not stall a rolling update', () => {
+  const { scene, stored } = overdrawn(LIMIT_BYTES / 64)
   scene.roll()
+  scene.run.untilAgreed()
+  assert.is(scene.stored(stored).length, stored.length)
+})
+
+test('noeviction: a rolling update far above the limit loses no key, and ends after deletions', () => {
+  const { scene, stored } = overdrawn(LIMIT_BYTES / 4)
+  let isRolled = false
+  scene.run.roll(() => (isRolled = true))
+  scene.run.clock.advance(60_000)
+  assert.is(scene.stored(stored).length, stored.length)
+  for (const key of stored.splice(stored.length / 2)) ask(scene.primaryOf(key).node.cache, deleteOf(key))
+  scene.run.runUntil(() => isRolled, 300_000, 'the rolling update', 250)
   scene.run.untilAgreed()
   assert.is(scene.stored(stored).length, stored.length)
 })

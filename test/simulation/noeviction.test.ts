@@ -171,14 +171,17 @@ test('a primary with a full replica accepts writes that need no memory, and othe
   run.close()
 })
 
-test('a primary refuses scripts that store values once they have taken a replica over its limit', () => {
+test('a full replica stops scripts that begin by storing, and the others within its overdraft', () => {
   const { run, large, small, tag } = withFullReplica()
-  const errors = new Set<string | null>()
-  for (let i = 0; i < 200; i++) {
-    for (const error of runScript(large, shrinkThenGrow(`${tag}new-${i}`, `${tag}0`))) errors.add(error)
-    run.clock.advance(20)
-  }
-  assert.equal([...errors], [null, 'OUT_OF_MEMORY'])
+  const shrink = setOf(`${tag}0`, '', { ifFull: 'refuse' })
+  const store = (i: number): Operation => setOf(`${tag}new-${i}`, 'v'.repeat(MIB), { ifFull: 'refuse' })
+  const errors = Array.from({ length: 40 }, (_, i) => {
+    const [, error] = runScript(large, [deleteOf(tag + (i + 1)), store(i)])
+    run.clock.advance(100)
+    assert.equal(runScript(large, [shrink]), ['OUT_OF_MEMORY'])
+    return error
+  })
+  assert.equal([errors[25], errors[39]], [null, 'OUT_OF_MEMORY'])
   assert.is(small.node.stats().replication.refusedTotal, 0)
   run.close()
 })
@@ -225,7 +228,7 @@ test('full members become ready after all have restarted, although some replicas
     set(primary, `key-${i}`, VALUE.slice(0, 6000), (error) => error ?? stored.push(`key-${i}`))
   }
   run.clock.advance(10_000)
-  assert.ok([...run.instances.values()].every(({ node }) => node.internals.store.isOverLimit))
+  assert.ok([...run.instances.values()].every(({ node }) => node.internals.store.freeBytes < 0))
   for (const name of names) run.kill(name)
   for (const name of names) run.start(name)
   run.untilReady()

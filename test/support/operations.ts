@@ -20,6 +20,7 @@ export type Change = Partial<
   Pick<
     Operation,
     | 'flags'
+    | 'ifFull'
     | 'condition'
     | 'expiry'
     | 'expiryMs'

@@ -210,9 +210,7 @@ export class LockedEntries
     return false
   }
 
-  isOverdrawn(): boolean {
-    return false
-  }
+  readonly isOverdrawn = false
 
   mayGrow(): boolean {
     return true

@@ -209,9 +209,7 @@ export class AtomicCommands {
       {
         keys: [],
         storedKeys: keys,
-        stores: commands.some(
-          ({ command, script }) => command.row.flags.includes('denyoom') || script?.readOnly === false,
-        ),
+        stores: commands.some(({ command, script }) => command.ifFull !== 'try' || script?.readOnly === false),
         isReadOnly: !writes,
         ack: writes ? session.ack : AckMode.Local,
         requester: session,
@@ -408,7 +406,7 @@ export function executeCommand(
   reply: ReplyWriter,
   cache: Cache,
 ): void {
-  const { action } = command
+  const { action, ifFull } = command
   if (isLong(command, args)) {
     const long = new LongCommand(command, args, cache.limits)
     const partReply = new CommandReply(reply.protocol)
@@ -427,6 +425,7 @@ export function executeCommand(
     action.timeoutMs?.(args)
     const executeOrThrow: Execute = (operation) => {
       work.spend(Cost.key)
+      operation.ifFull = ifFull
       const outcome = execute(operation)
       if (outcome.error !== null) throw failureOf(outcome.error, outcome.length)
       if (outcome.written) work.commit()
@@ -436,12 +435,14 @@ export function executeCommand(
   } else if (action.kind === 'one') {
     const operation = new Operation()
     action.prepare(args, operation)
+    operation.ifFull = ifFull
     writeOutcome(reply, action, operation.code, execute(operation), args, cache)
   } else if (action.kind === 'many') {
     const operations = action.prepare(args, cache.limits)
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
     for (let i = 0, bytes = 0; i < operations.length; i++) {
       const operation = operations[i] as Operation
+      operation.ifFull = ifFull
       const outcome = copyOutcome(execute(operation))
       // Fail the command if its results exceed the size limit. The error cannot hide a completed
       // write from the client, because only read commands have results that large.

@@ -7,6 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { type User, whyUnsupported } from '../../access/index.ts'
+import type { IfFull } from '../../cache/operation.ts'
 import type { Arguments } from '../arguments.ts'
 import { ReplyError, wrongNumberOfArguments } from '../reply-error.ts'
 import type { Action, CommandRow } from './command.ts'
@@ -14,6 +15,8 @@ import type { Action, CommandRow } from './command.ts'
 const BUCKETS = 1024
 const CASE_BIT = 0x20
 const FNV_PRIME = 16_777_619
+/** Workers take their jobs with these commands, which free as much memory as they need. */
+const LIST_MOVES: ReadonlySet<string> = new Set(['lmove', 'blmove', 'rpoplpush', 'brpoplpush'])
 
 export class ResolvedCommand {
   readonly row: CommandRow
@@ -27,6 +30,11 @@ export class ResolvedCommand {
    */
   readonly arity: number
   readonly writes: boolean
+  /**
+   * As in Redis, a full store refuses a first write with the flag `denyoom`, even an INCR.
+   * Otherwise producers would use up the overdraft, which the scripts of workers need.
+   */
+  readonly ifFull: IfFull
   /**
    * True for PUBLISH and SPUBLISH, which count as writes for CLIENT PAUSE and read-only scripts.
    */
@@ -58,6 +66,8 @@ export class ResolvedCommand {
     this.action = row.action
     this.arity = row.arity
     this.writes = row.flags.includes('write')
+    this.ifFull = row.flags.includes('denyoom') ? 'refuse' : 'try'
+    if (LIST_MOVES.has(this.name)) this.ifFull = 'admit'
     this.publishes = row.channels === 'first'
     this.reads = row.flags.includes('readonly') && row.group !== 'scripting'
     this.isBatched = row.action.kind === 'one' && row.flags.includes('fast') && row.keys[0] === 1 && row.keys[1] === 1

@@ -87,7 +87,7 @@ export class MemoryPressure {
    * acknowledgement. O(1).
    */
   get report(): MemoryReport {
-    const { epochs, freeBytes, headroomBytes, isOverLimit, availableBytes } = this.#context.store
+    const { epochs, freeBytes, headroomBytes, isOverdrawn, availableBytes } = this.#context.store
     // The bytes that evictions could still free. They are subtracted below from the amount by which
     // a snapshot may exceed the memory limit, because a snapshot should wait for evictions instead
     // of exceeding the limit.
@@ -96,7 +96,7 @@ export class MemoryPressure {
       freeBytes: this.#freeBytes,
       availableBytes,
       snapshotBytes: this.#freeBytes + Math.max(0, this.#excessBytes - evictableBytes),
-      isOverLimit,
+      isOverLimit: isOverdrawn,
       previousEpochMs: epochs.previousMs,
     }
   }

@@ -19,7 +19,7 @@ export interface MemoryReport {
   readonly availableBytes: number
   /** The number of bytes of snapshot data that the replica can still accept. */
   readonly snapshotBytes: number
-  /** Whether the replica's store exceeds its memory limit. See `Store.isOverLimit`. */
+  /** Whether the replica's store is far over its memory limit. See `Store.isOverdrawn`. */
   readonly isOverLimit: boolean
   /**
    * Each store divides time into periods, called epochs, and ranks entries for eviction by the

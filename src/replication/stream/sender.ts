@@ -301,7 +301,7 @@ export class ReplicationSender {
     return this.isSilent ? Number.POSITIVE_INFINITY : this.memory.availableBytes
   }
 
-  /** Whether the replica exceeds its memory limit while it receives writes from this member. */
+  /** Whether the replica is far over its memory limit while it gets writes from this member. */
   get isOverLimit(): boolean {
     return this.memory.isOverLimit && !this.isSilent && this.slots.size > 0
   }

@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Random, randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import type { Store } from '../../../src/store/index.ts'
-import { OVERDRAWN_SHARE } from '../../../src/store/options.ts'
+import { OVERDRAWN_BYTES } from '../../../src/store/options.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { ask, setOf } from '../../support/operations.ts'
 import { encodeCommand, RawClient } from '../../support/raw-resp.ts'
@@ -175,12 +175,42 @@ test('MSET and DEL are one unit with any number of keys, also with one that need
   }
 })
 
-test('scripts that free a little and store more stop soon above the limit, and a pop still works then', async () => {
+const ADD = "redis.call('SET', KEYS[1], string.rep('x', 3e5)) redis.call('LPUSH', 'queue', KEYS[1])"
+const TAKE = "return redis.call('DEL', redis.call('RPOPLPUSH', KEYS[1], 'active'))"
+
+test('producers fill a store by scripts, and a worker takes all their jobs', async () => {
+  for (const first of ["'INCR', 'id'", "'HINCRBY', 'ids', 'id', 1", "'MSET', 'id', 1", "'SUNIONSTORE', 'ids', 'set'"]) {
+    const full = await member(LIMIT_BYTES)
+    await send(full, [['SADD', 'set', 'a']])
+    const script = `redis.call(${first}) ${ADD}`
+    const added = await send(
+      full,
+      Array.from({ length: 10 }, (_, i) => ['EVAL', script, '1', `job-${i}`]),
+    )
+    assert.match(added, /^(\$-1\r\n)+(-OOM .*\r\n)+$/, added)
+    const jobs = added.split('$').length - 1
+    assert.is(await send(full, new Array(jobs).fill(['EVAL', TAKE, '1', 'queue'])), ':1\r\n'.repeat(jobs))
+  }
+})
+
+test('a full store lets a script overwrite a value after a removal, or with the flag allow-oom', async () => {
+  const full = await member(LIMIT_BYTES)
+  const run = (script: string): Promise<string> => send(full, [['EVAL', script, '1', 'id']])
+  await send(full, [['MSET', 'id', '1', 'lock', '1']])
+  full.fill()
+  await run("redis.call('DEL', 'filler-0') redis.call('SET', 'other', string.rep('x', 1e6))")
+  const increment = "return redis.call('INCR', 'id')"
+  assert.match(await run(increment), /^-OOM/)
+  assert.is(await run(`#!lua flags=allow-oom\n${increment}`), ':2\r\n')
+  assert.is(await run(`redis.call('DEL', 'lock') ${increment}`), ':3\r\n')
+})
+
+test('scripts that free a little and store more stop within the overdraft, and a pop still works then', async () => {
   const full = await member(LIMIT_BYTES)
   const jobs = Array.from({ length: 200 }, (_, i) => `${i}`)
   await send(full, [['RPUSH', 'todo', ...jobs]])
   full.fill()
-  const script = "redis.call('SET', KEYS[2], redis.call('LPOP', KEYS[1]) .. string.rep('x', 10000))"
+  const script = "redis.call('SET', KEYS[2], redis.call('LPOP', KEYS[1]) .. string.rep('x', 400000))"
   const replies = await send(
     full,
     jobs.map((job) => ['EVAL', script, '2', 'todo', `job-${job}`]),
@@ -189,10 +219,11 @@ test('scripts that free a little and store more stop soon above the limit, and a
   assert.ok(begun > 0, 'a full store runs scripts that begin with a pop')
   assert.is(await send(full, [['EXISTS', ...jobs.map((job) => `job-${job}`)]]), `:${begun}\r\n`)
   assert.is(await send(full, [['LLEN', 'todo']]), `:${jobs.length - begun}\r\n`)
-  assert.ok(full.store.stats().bytes < LIMIT_BYTES * (1 + OVERDRAWN_SHARE) + 20_000)
+  assert.ok(full.store.stats().bytes < LIMIT_BYTES + OVERDRAWN_BYTES + 800_000)
   assert.match(await send(full, [['BLPOP', 'todo', '1']]), /^\*2/)
 
-  await send(full, [['DEL', ...Array.from({ length: 1000 }, (_, i) => `filler-${i}`)]])
+  const fillers = Array.from({ length: 1000 }, (_, i) => `filler-${i}`)
+  await send(full, [['DEL', ...fillers, ...jobs.map((job) => `job-${job}`)]])
   for (let steps = 0; steps < 1000 && full.store.sweep(Date.now(), 100, () => true); steps++);
   assert.ok(full.store.stats().allocatedBytes <= LIMIT_BYTES, 'the memory above the limit is released')
 })
