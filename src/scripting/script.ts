@@ -71,6 +71,7 @@ export function parseScript(body: Buffer): Script {
   const flags = new Set<ScriptFlag>()
   for (const option of options) {
     if (!option.startsWith('flags=')) throw new Error(`Unknown lua shebang option: ${option}`)
+    if (option === 'flags=') continue
     for (const name of option.slice('flags='.length).split(',')) {
       const flag = FLAGS.find((known) => known === name)
       if (flag === undefined) throw new Error(`Unexpected flag in script shebang: ${name}`)
