@@ -51,8 +51,12 @@
     summary: A store waits for an operator, because its remaining copies may be outdated.
     runbook_url: cluster.md#jackdawtakeoverneeded
     description: "A volume with the latest writes is new, old or has a gap. Requests fail until that volume returns, or you accept the loss with CLUSTER FAILOVER TAKEOVER."
+# `increase` misses what a process has counted before its first scrape. So this alert and
+# JackdawDiskFailing also read the plain counters of the processes that started within their range.
 - alert: JackdawSlotsLost
-  expr: sum(increase(jackdaw_slots_lost_total{<selector>}[15m])) - sum(increase(jackdaw_slots_recovered_total{<selector>}[15m])) > 0
+  expr: >-
+    sum(increase(jackdaw_slots_lost_total{<selector>}[15m])) - sum(increase(jackdaw_slots_recovered_total{<selector>}[15m])) > 0
+    or sum(jackdaw_slots_lost_total{<selector>} - jackdaw_slots_recovered_total{<selector>} and time() - jackdaw_process_start_time_seconds{<selector>} < 900) > 0
   for: 1m
   labels: { severity: warning }
   annotations:
@@ -60,19 +64,20 @@
     runbook_url: cluster.md#jackdawslotslost
     description: "About {{ $value | humanize }} slots got a new primary that found no complete copy of them. Their entries are lost, unless the winning side of a partition still has them."
 # New members do not know that earlier members had data. So the alert fires if members that started
-# within the last 15 minutes took over all slots by failover, and members existed 20 minutes ago. In
-# a rolling update slots are transferred instead, and before a first install there were no members.
+# within the last 15 minutes took over all slots by failover, and none has loaded anything from a
+# volume. In a rolling update, slots are transferred instead. To exclude a first installation,
+# members must have existed 20 minutes ago, or with volumes at any time in the day before that.
 - alert: JackdawCacheEmptied
   expr: >-
     (sum(jackdaw_slots_failed_over_total{<selector>} and (time() - jackdaw_process_start_time_seconds{<selector>} < 900)) >= 16384)
-    and count(jackdaw_build_info{<selector>} offset 20m) > 0
-    unless max(jackdaw_disk_free_bytes{<selector>}) > 0
+    and (count(jackdaw_build_info{<selector>} offset 20m) > 0 or max(max_over_time(jackdaw_disk_free_bytes{<selector>}[1d] offset 20m)) > 0)
+    unless max(jackdaw_disk_loaded_records{<selector>}) > 0
   for: 1m
   labels: { severity: critical }
   annotations:
     summary: All members restarted at the same time, and the cache is empty.
     runbook_url: cluster.md#jackdawcacheemptied
-    description: "The members that started within the last 15 minutes found no other member with data. All earlier entries are lost."
+    description: "The members that started within the last 15 minutes found no data, neither at another member nor on a volume. All earlier entries are lost."
 - alert: JackdawCopiesIncomplete
   expr: sum(jackdaw_replica_slots_out_of_sync{<selector>}) > 0
   for: 15m
@@ -244,6 +249,7 @@
     max by (pod) (jackdaw_disk_failing{<selector>}) > 0
     or max by (pod) (jackdaw_disk_behind_seconds{<selector>}) > 30
     or sum by (pod) (increase(jackdaw_disk_failures_total{<selector>}[10m])) > 0
+    or sum by (pod) (jackdaw_disk_failures_total{<selector>} and time() - jackdaw_process_start_time_seconds{<selector>} < 600) > 0
   for: 1m
   labels: { severity: warning }
   annotations:

@@ -18,8 +18,12 @@ import type { Owner } from './records.ts'
 import { type Recovered, type RecoveredStore, Recovery, refuseMalformed } from './recovery.ts'
 import type { LoggedStore } from './snapshot.ts'
 
-export type { DiskLogStats as PersistenceStats } from './disk-log.ts'
 export type { Owner } from './records.ts'
+
+export interface PersistenceStats extends DiskLogStats {
+  /** The records that were read at the start. 0 on a new volume. */
+  readonly loadedRecords: number
+}
 
 export interface PersistenceParts {
   readonly clock: Clock
@@ -42,10 +46,12 @@ export interface PersistenceOptions {
 export class Persistence {
   readonly #log: DiskLog
   readonly #lock: FolderLock
+  readonly #loadedRecords: number
 
-  private constructor(log: DiskLog, lock: FolderLock) {
+  private constructor(log: DiskLog, lock: FolderLock, loadedRecords: number) {
     this.#log = log
     this.#lock = lock
+    this.#loadedRecords = loadedRecords
   }
 
   /**
@@ -78,15 +84,15 @@ export class Persistence {
       const log = new DiskLog({ background, clock, disk, isDurable, logger, owner, store, sync, recovered })
       lock.onLost = () => log.abandon()
       store.log = log
-      return new Persistence(log, lock)
+      return new Persistence(log, lock, records)
     } catch (error) {
       await lock.release()
       throw error
     }
   }
 
-  stats(): DiskLogStats {
-    return this.#log.stats()
+  stats(): PersistenceStats {
+    return { ...this.#log.stats(), loadedRecords: this.#loadedRecords }
   }
 
   /** Begins a snapshot. Returns false if one is being written. */

@@ -265,4 +265,46 @@ test('misses raise an alert in a cache, but not in a store', () => {
   evaluateSeries({ ...misses, 'evictions_total{}': '0x99' }, firing(2700))
 })
 
+/** The series of a process that starts at minute 30, and has these values at every scrape. */
+function newProcess(values: Readonly<Record<string, number>>): Record<string, string> {
+  const all = { process_start_time_seconds: 1800, slots_recovered_total: 0, disk_loaded_records: 0, ...values }
+  return Object.fromEntries(Object.entries(all).map(([name, value]) => [`${name}{}`, `_x60 ${value}x39`]))
+}
+
+test('a loss or a disk failure before the first scrape raises an alert, for as long as a later one', () => {
+  const lost = newProcess({ slots_lost_total: 1, disk_failures_total: 1 })
+  const both = ['SlotsLost', 'DiskFailing']
+  evaluateSeries(lost, firing(1860, ...both), firing(2370, ...both), firing(2400, 'SlotsLost'))
+  evaluateSeries(lost, firing(2670, 'SlotsLost'), firing(2700))
+  evaluateSeries(newProcess({ slots_lost_total: 1, slots_recovered_total: 1, disk_failures_total: 0 }), firing(1860))
+})
+
+test('a later loss raises an alert, unless the slots are recovered', () => {
+  const lost = { 'slots_lost_total{}': '0x9 5x89' }
+  evaluateSeries({ ...lost, 'slots_recovered_total{}': '0x19 5x79' }, firing(360, 'SlotsLost'), firing(600))
+})
+
+const EMPTIED = '{alertname="JackdawCacheEmptied"}'
+const ALWAYS = '1x99'
+const FROM_START = '_x60 1x39'
+const AFTER_OUTAGE = '1 stale _x58 1x39'
+const STARTS: readonly (readonly [rule: string, up: string, volume: string, records: number, fires: boolean])[] = [
+  ['a restart without volumes', ALWAYS, '0x99', 0, true],
+  ['a restart on a new volume', ALWAYS, ALWAYS, 0, true],
+  ['a start on a new volume after a long outage', AFTER_OUTAGE, AFTER_OUTAGE, 0, true],
+  ['a start without volumes after a long outage', AFTER_OUTAGE, '0x99', 0, false],
+  ['a restart on the old volume', ALWAYS, ALWAYS, 1, false],
+  ['a first installation', FROM_START, FROM_START, 0, false],
+]
+
+for (const [rule, up, volume, records, fires] of STARTS) {
+  test(`${rule} is ${fires ? '' : 'not '}reported as an emptied cache`, () => {
+    const started = newProcess({ slots_failed_over_total: 16384, disk_loaded_records: records })
+    const at = (seconds: number, isFiring: boolean): object =>
+      expectation({ seconds }, 'ALERTS{alertname="JackdawCacheEmptied"}', ...(isFiring ? [EMPTIED] : []))
+    const series = { ...started, 'build_info{}': up, 'disk_free_bytes{}': volume }
+    evaluateSeries(series, at(1800, fires), at(2670, fires), at(2700, false))
+  })
+}
+
 test.run()

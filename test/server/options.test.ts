@@ -188,6 +188,16 @@ test('with persistSync=always, and only then, each write is synced', async () =>
   }
 })
 
+test('a member reports whether it has loaded anything from its data directory', async () => {
+  await using servers = new Servers()
+  for (const isNew of [true, false]) {
+    const member = await servers.ready([`--data-dir=${servers.folder}`])
+    await servers.finish(member.ask('SET k v'))
+    assert.is((await member.metric('disk_loaded_records')) === 0, isNew)
+    await servers.finish(member.stop())
+  }
+})
+
 test('a data directory takes snapshots, and serves no other cluster, member or sharding', async () => {
   await using servers = new Servers()
   writeFileSync(join(servers.folder, 'dump.rdb'), '')

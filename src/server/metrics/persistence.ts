@@ -11,6 +11,7 @@ export function registerPersistenceMetrics(metrics: Metrics, persistence: Persis
   gauge('behind_bytes', 'Size of the changes that wait for the disk.', ({ behindBytes }) => behindBytes)
   gauge('log_bytes', 'Size of the log since the last snapshot.', ({ logBytes }) => logBytes)
   gauge('snapshot_bytes', 'Size of the last snapshot.', ({ snapshotBytes }) => snapshotBytes)
+  gauge('loaded_records', 'Records read at the start. 0 on a new volume.', ({ loadedRecords }) => loadedRecords)
   gauge('free_bytes', 'Free space of the volume.', ({ freeBytes }) => freeBytes)
   gauge('capacity_bytes', 'Size of the volume.', ({ capacityBytes }) => capacityBytes)
   gauge('failing', '1 while the volume is full or failing, or its files lack changes.', ({ hasFailed }) =>
