@@ -152,13 +152,16 @@ function lagMs({ position, term }: Copy, last: Term, set: InSyncSet): number {
 /**
  * Returns the copies from which an operator's takeover chooses. The copies of the in-sync set's
  * members qualify even if their files have a gap. A complete copy that predates the set qualifies
- * only if no member of the set has a more recent copy.
+ * too, unless a member of the set is more than `CURRENT_ON_DISK_MS` ahead of it. A smaller lead is
+ * not worth a copy that can lack keys of any age.
  */
 export function takeoverCandidates(offers: readonly Offer[], set: InSyncSet | null): readonly Offer[] {
   const listed = offers.filter(({ name }) => set?.members.includes(name))
   if (set === null || listed.length === 0) return offers
-  const isOvertaken = (copy: Copy): boolean =>
-    listed.some((other) => compareCopies({ ...other.copy, isComplete: true }, copy) > 0)
+  const isOvertaken = (copy: Copy): boolean => {
+    const position = { ...copy.position, ms: copy.position.ms + CURRENT_ON_DISK_MS }
+    return listed.some((other) => compareCopies({ ...other.copy, isComplete: true }, { ...copy, position }) > 0)
+  }
   return offers.filter(({ name, copy }) =>
     copy.isComplete ? holds(copy, set, compareTerms) || !isOvertaken(copy) : set.members.includes(name),
   )

@@ -5,7 +5,7 @@ import type { Term } from '../../../src/placement/index.ts'
 import type { Copy } from '../../../src/replication/core/messages.ts'
 import { CURRENT_MS, CURRENT_ON_DISK_MS } from '../../../src/replication/options.ts'
 import { currentCopies, outranks } from '../../../src/replication/ownership/copy-choice.ts'
-import { compareCopies } from '../../../src/replication/ownership/in-sync-rule.ts'
+import { compareCopies, takeoverCandidates } from '../../../src/replication/ownership/in-sync-rule.ts'
 import { forked, term, transferred } from '../../support/terms.ts'
 
 const test = suite('copy choice')
@@ -77,6 +77,28 @@ test('a volume is not current if a live copy is further', () => {
   const a = { ...complete(FIRST, END_MS), isRestored: true }
   assert.is(chosen({ a, b: partial(FIRST, END_MS) }, FIRST), 'a b')
   assert.is(chosen({ a, b: partial(FIRST, END_MS + 1) }, FIRST), 'b')
+})
+
+/** The copies that a takeover may use, under a set of `a` and `b` that was recorded at the end. */
+function candidates(copies: Record<string, Copy>, of: Term = FIRST): string {
+  const offers = Object.entries(copies).map(([name, copy]) => ({ name, copy }))
+  const set = { ms: END_MS, counter: 0, term: of, members: ['a', 'b'], voters: 3 }
+  return takeoverCandidates(offers, set)
+    .map(({ name }) => name)
+    .join(' ')
+}
+
+test('a takeover prefers a complete copy, unless a listed copy with a gap is far ahead', () => {
+  const [a, b] = [partial(FIRST, END_MS), partial(FIRST, 0)]
+  assert.is(candidates({ a, b, c: complete(FIRST, END_MS - CURRENT_ON_DISK_MS) }), 'a b c')
+  assert.is(candidates({ a, b, c: complete(FIRST, END_MS - CURRENT_ON_DISK_MS - 1) }), 'a b')
+  assert.is(candidates({ a: partial(SECOND, END_MS), c: complete(FIRST, END_MS) }, SECOND), 'a')
+})
+
+test('a takeover may use any copy that has reached the set, and an unlisted partial one only as a last resort', () => {
+  assert.is(candidates({ a: partial(FIRST, 2 * END_MS), b: complete(FIRST, END_MS) }), 'a b')
+  assert.is(candidates({ a: partial(FIRST, 0), c: partial(FIRST, END_MS) }), 'a')
+  assert.is(candidates({ c: partial(FIRST, END_MS) }), 'c')
 })
 
 test.run()
