@@ -114,7 +114,6 @@ export class StopTurn {
     if (this.#areAllDeleted() && !isUpdated) return []
     const ordinal = wanted.indexOf(own.name as string)
     const away = wanted.filter((name, other) => {
-      if (other === ordinal) return false
       const pod = candidates.find((candidate) => candidate.name === name)
       if (pod === undefined || !this.#stays(pod)) return true
       return pod.stopping ? other < ordinal : pod.isReady !== true

@@ -316,7 +316,7 @@ export class WorkTicket {
 
   /** Refuses the waiting request now. Returns false if there is none that can be refused. */
   refuse(): boolean {
-    return this.isWaiting && this.#limit.refuse(this)
+    return this.#limit.refuse(this)
   }
 
   /**
