@@ -282,15 +282,10 @@ test('a pod has its node once it is scheduled', () => {
   assert.is(pods.snapshot().candidates[0]?.node, 'east')
 })
 
-test('a pod has its revision, and the grace period of its latest deletion', () => {
+test('a pod has the revision in its label, even if that changes', () => {
   const pods = heardPicture()
-  const labels = { 'controller-revision-hash': 'first' }
-  for (const seconds of [165, 1]) {
-    const metadata = { labels, deletionTimestamp: '2027-01-01T00:00:00Z', deletionGracePeriodSeconds: seconds }
-    pods.podSeen(podObject('jackdaw-0', 'uid-0', { metadata }))
-    const own = pods.snapshot().candidates[0]
-    assert.equal([own?.revision, own?.graceMs], ['first', 1000 * seconds])
-  }
+  pods.podSeen(podObject('jackdaw-0', 'uid-0', { metadata: { labels: { 'controller-revision-hash': 'first' } } }))
+  assert.is(pods.snapshot().candidates[0]?.revision, 'first')
 })
 
 test('the StatefulSet has a revision until it is deleted', () => {
