@@ -13,6 +13,14 @@ class Loop {
   #nowMs = 0
   #steps = ''
 
+  get due(): number {
+    return this.#due.length
+  }
+
+  spend(ms: number): void {
+    this.#nowMs += ms
+  }
+
   /** Starts an endless request for each letter. */
   start(names: string, stepMs: number): this {
     for (const name of names) {
@@ -67,6 +75,20 @@ test('a request has at most one step in a turn', () => {
 test('the budget grows with the other work of a turn, up to a limit', () => {
   const loop = new Loop().start('x'.repeat(50), 1)
   assert.equal([loop.turn(12).length, loop.turn(5000).length], [3, 10])
+})
+
+test('the budget does not grow with the time before a request was added', () => {
+  const loop = new Loop()
+  loop.turn(1000)
+  assert.is(loop.start('ab', 1).turn(), 'a')
+})
+
+test('an empty queue needs no turns, and the next request runs in the next turn', () => {
+  const loop = new Loop()
+  loop.queue.add(() => loop.spend(100))
+  loop.turn()
+  assert.is(loop.due, 0)
+  assert.is(loop.start('a', 0).turn(), 'a')
 })
 
 test('the step of async code ends its turn', async () => {

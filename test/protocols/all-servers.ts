@@ -3,7 +3,7 @@ import { request } from 'node:http'
 import type { AccessControl } from '../../src/access/index.ts'
 import type { Cache } from '../../src/cache/cache.ts'
 import type { ClientMemory } from '../../src/connections/client-memory.ts'
-import { SystemClock } from '../../src/lib/clock.ts'
+import { type Clock, SystemClock } from '../../src/lib/clock.ts'
 import { type Logger, SILENT } from '../../src/lib/logger.ts'
 import { RequestLog } from '../../src/observability/request-log.ts'
 import { GrpcServer } from '../../src/protocols/grpc/index.ts'
@@ -37,8 +37,8 @@ export async function startAllServers(
   access: AccessControl,
   logger: Logger = SILENT,
   memory: ClientMemory = clientMemory(),
+  clock: Clock = new SystemClock(),
 ): Promise<AllServers> {
-  const clock = new SystemClock()
   const requests = new RequestLog(clock)
   const shared = { cache, access, logger, clock, requests, observe: () => {}, maxClients: 100, idleTimeoutMs: 0 }
   const resp = await startServer({ ...shared, clientMemory: memory })
@@ -46,6 +46,7 @@ export async function startAllServers(
     cache,
     access,
     logger,
+    clock,
     requests,
     clientMemory: memory,
     maxBodyBytes: 2 ** 20,

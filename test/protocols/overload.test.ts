@@ -10,6 +10,8 @@ import { FakeClock } from '../support/fake-clock.ts'
 import { localCache } from '../support/local-cache.ts'
 import { until } from '../support/until.ts'
 import { type Request, startAllServers } from './all-servers.ts'
+import { GrpcClient } from './grpc/grpc-client.ts'
+import { CACHE } from './grpc/running.ts'
 
 const test = suite('overload')
 
@@ -24,6 +26,7 @@ async function saturated() {
   return {
     stepped,
     servers,
+    work: memory.work,
     ask: (request: Request) => servers.ask(request, 'app'),
     waiting: (count: number) => until(() => memory.work.length === count, `${count} waiting requests`),
     executed: () => stats().getsTotal + stats().setsTotal + stats().deletesTotal,
@@ -137,6 +140,38 @@ test('a waiting request is dropped when its connection is reset', async () => {
     assert.is(await ask(['http', 'POST /get', '["a","b"]']), '200 {}')
     assert.is(executed(), 2)
   } finally {
+    await servers.close()
+  }
+})
+
+test('a request that has ended or blocks holds no work, although its connection stays open', async () => {
+  const { servers, work, ask, waiting, release } = await saturated()
+  const [text, resp] = [connect(servers.ports.text, '127.0.0.1'), connect(servers.ports.resp, '127.0.0.1')]
+  try {
+    text.write('FLUSH\r\n')
+    resp.write('BLPOP a b 0\r\n')
+    const failing = ask(['grpc', 'GetMany', { keys: [Buffer.alloc(2000), Buffer.from('k')] }])
+    await waiting(3)
+    release()
+    await Promise.all([once(text, 'data'), failing, ...[...requestsFor(10), ...FAN_OUTS].map(ask)])
+    work.newTicket().begin(5000)
+    await until(() => work.hasMemoryFor(15_000), 'all other work to be released')
+  } finally {
+    for (const socket of [text, resp]) socket.destroy()
+    await servers.close()
+  }
+})
+
+test('a waiting gRPC call is dropped when it is cancelled', async () => {
+  const { servers, waiting } = await saturated()
+  const client = new GrpcClient(servers.ports.grpc, CACHE, 'cache.proto')
+  try {
+    const search = client.stream('Search', {}).on('error', () => {})
+    await waiting(1)
+    search.cancel()
+    await waiting(0)
+  } finally {
+    client.close()
     await servers.close()
   }
 })

@@ -2,8 +2,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cache } from '../../../src/cache/cache.ts'
-import { Op, type Operation } from '../../../src/cache/operation.ts'
+import { Op, type Operation, type Outcome, Result } from '../../../src/cache/operation.ts'
 import { type OrderedCommand, RequestOrder } from '../../../src/commands/execute/request-order.ts'
+import type { Done } from '../../../src/model/errors.ts'
+import { BusyClock } from '../../support/busy-clock.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { operationOf } from '../../support/operations.ts'
 
@@ -45,6 +47,35 @@ test('a read accepts no replica if it follows an unanswered write', () => {
   const read = () => operationOf(Op.Get, 'k', '', { maxStaleMs: 1000 })
   for (const operation of [read(), read(), operationOf(Op.Delete, 'k'), read()]) command(operation)
   assert.equal([sent[1]?.maxStaleMs, sent[3]?.maxStaleMs], [1000, 0])
+})
+
+test('waiting requests continue in the request queue once their time slice is over', () => {
+  const clock = Object.assign(new BusyClock(), { lookMs: 5 })
+  const inQueue: boolean[] = []
+  let answerFirst: (() => void) | null = null
+  const cache = {
+    database: 0,
+    keepsOrder: () => false,
+    execute: (_: Operation, done: Done<Outcome>) => {
+      const answer = (): void => done(null, new Result())
+      if (answerFirst === null) answerFirst = answer
+      else {
+        inQueue.push(Number.isFinite(clock.queue.stepEndMs))
+        answer()
+      }
+    },
+  } as unknown as Cache
+  const order = new RequestOrder({ cache, clock, server: { pause: null } })
+  for (const count of [1, 3]) {
+    const command = { room: {}, lane: null, moreLanes: null, isFinished: false } as OrderedCommand
+    order.begin(command, true)
+    order.expect(count)
+    for (let i = 0; i < count; i++)
+      order.execute(operationOf(Op.Delete, 'k'), () => count === 1 && order.finished(command))
+  }
+  ;(answerFirst as unknown as () => void)()
+  clock.advance(100)
+  assert.equal(inQueue, [false, true, true])
 })
 
 test.run()

@@ -1,0 +1,56 @@
+/** What each kind of command counts for in the work limit. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { argumentsOf } from '../../../src/commands/arguments.ts'
+import type { MultiQueue } from '../../../src/commands/execute/multi-queue.ts'
+import { workOf } from '../../../src/commands/execute/work-of.ts'
+import { COMMANDS } from '../../../src/commands/table/command-list.ts'
+import { CommandTable } from '../../../src/commands/table/command-table.ts'
+import { KEY_BYTES } from '../../../src/requests/work-limit.ts'
+
+const test = suite('work of a command')
+
+const TABLE = new CommandTable(COMMANDS)
+const LIGHT = 1 / 16
+
+function work(line: string, queue: Pick<MultiQueue, 'executionBytes'> | null = null): number {
+  const args = argumentsOf(line.split(' ').map((word) => Buffer.from(word)))
+  return workOf(TABLE.find(args), args, queue as MultiQueue | null)
+}
+
+test('a command counts for its keys, and a handshake for less than one', () => {
+  for (const [line, keys] of [
+    ['GET a', 1],
+    ['RPUSH a 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16', 1],
+    ['SUNION a b c', 3],
+    ['LCS a b LEN', 2],
+    ['MGET a b c', 3],
+    ['MSET a 1 b 2', 2],
+    ['PUBLISH channel text', 1],
+    ['PING', LIGHT],
+    ['HELLO 3', LIGHT],
+    ['INVENTED a', LIGHT],
+  ] as const)
+    assert.is(work(line), keys, line)
+})
+
+test('a long list of keys counts for one part, unless it is executed at once', () => {
+  assert.equal([work(`MGET${' k'.repeat(5000)}`), work(`MSETNX${' k v'.repeat(5000)}`)], [4096, 5000])
+  assert.is(work(`SUNION${' k'.repeat(5000)}`), 5000)
+})
+
+test('a command that asks all members counts for 64 keys', () => {
+  for (const name of ['KEYS', 'SCAN', 'SEARCH', 'EXPORT', 'INVALIDATE', 'FLUSH', 'FLUSHALL', 'FLUSHDB'])
+    assert.is(work(name), 64, name)
+})
+
+test('a script counts for its keys or an eighth of its arguments, and at least for one key', () => {
+  assert.equal([work('EVAL s 0'), work('EVAL s 3 a b c'), work(`EVAL s 0${' a'.repeat(77)}`)], [1, 3, 10])
+})
+
+test('a transaction counts at EXEC, by the memory that it needs', () => {
+  const queue = { executionBytes: 7 * KEY_BYTES }
+  assert.equal([work('MGET a b', queue), work('EXEC', queue), work('EXEC')], [LIGHT, 7, LIGHT])
+})
+
+test.run()
