@@ -85,4 +85,15 @@ test('the grace period is the sum of preStop, the stop timeout, five seconds and
   assert.is(number(/terminationGracePeriodSeconds: (\d+)/), pause + stop + 5 + 120)
 })
 
+test('the probes and the pause between the pods of an update have their documented times', () => {
+  const numbers = (probe: string): string[] | null | undefined =>
+    new RegExp(`${probe}Probe:\\n(?: {12}.*\\n)+`).exec(manifest)?.[0].match(/\d+/g)
+  // The failure threshold, the period and the timeout.
+  assert.equal(
+    ['startup', 'liveness', 'readiness'].map((probe) => numbers(probe)?.join()),
+    ['60,1,1', '9,10,10', '2,2,1'],
+  )
+  assert.match(manifest, 'minReadySeconds: 5\n')
+})
+
 test.run()

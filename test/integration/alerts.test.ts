@@ -265,6 +265,27 @@ test('misses raise an alert in a cache, but not in a store', () => {
   evaluateSeries({ ...misses, 'evictions_total{}': '0x99' }, firing(2700))
 })
 
+const errors = (fault: string, protocol: string): string => `errors_total{fault="${fault}",protocol="${protocol}"}`
+const TRAFFIC = { 'resp_commands_total{}': '0+1000x99', 'text_commands_total{}': '0+1000x99' }
+
+for (const [alert, series, below, above, forSeconds] of [
+  ['ErrorRateHigh', errors('server', 'resp'), '0+9x99', '0+11x99', 330],
+  ['ErrorRateHigh', errors('server', 'text'), '0+9x99', '0+11x99', 330],
+  ['CommandsRefused', errors('client', 'resp'), '0+49x99', '0+51x99', 930],
+  ['Overloaded', 'overloaded{}', '0.5x99', '0.51x99', 300],
+  ['TakeoverNeeded', 'slots_needing_takeover{}', '0x99', '1x99', 60],
+] as const) {
+  test(`${series} raises ${alert} only above its threshold, and after its time`, () => {
+    const others = { ...TRAFFIC, [errors('client', 'text')]: '0+999x99', [errors('client', 'http')]: '0+999x99' }
+    evaluateSeries({ ...others, [series]: below }, firing(1200))
+    evaluateSeries({ ...others, [series]: above }, firing(forSeconds - 30), firing(forSeconds, alert))
+  })
+}
+
+test('refused Redis commands raise an alert even if none is executed', () => {
+  evaluateSeries({ [errors('client', 'resp')]: '0+1x99' }, firing(930, 'CommandsRefused'))
+})
+
 /** The series of a process that starts at minute 30, and has these values at every scrape. */
 function newProcess(values: Readonly<Record<string, number>>): Record<string, string> {
   const all = { process_start_time_seconds: 1800, slots_recovered_total: 0, disk_loaded_records: 0, ...values }

@@ -22,7 +22,7 @@ tests:
     capabilities: { apiVersions: [cloud.google.com/v1/BackendConfig] }
     set: { service.annotations: { team: shop } }
     asserts:
-      - equal: { path: spec.healthCheck, value: { type: HTTP, requestPath: /ready } }
+      - equal: { path: spec, value: { healthCheck: { type: HTTP, requestPath: /ready }, connectionDraining: { drainingTimeoutSec: 30 } } }
         template: templates/health-check.yaml
       - equal: { path: metadata.annotations, value: { team: shop, cloud.google.com/backend-config: '{"default":"jackdaw"}' } }
         template: templates/service.yaml

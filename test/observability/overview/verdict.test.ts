@@ -217,6 +217,7 @@ test('refused writes are the headline, unless all keys wait for an absent member
 
 test('overloaded members are named', () => {
   assert.is(headline({ overloaded: ['a', 'b'] }), 'warn: a and b are overloaded.')
+  assert.is(headline({ overloaded: ['a'] }), 'warn: a is overloaded.')
 })
 
 test('a wait that only an operator can end has its own headline', () => {
