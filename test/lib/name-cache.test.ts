@@ -32,4 +32,11 @@ test('bytes that are not UTF-8 are an error, and the cached name stays', () => {
   assert.is(names.bytesOf('one'), known)
 })
 
+test('names with the same ending do not get mixed up', () => {
+  const names = new NameCache()
+  for (const name of ['a-1', 'b-1', 'b-1-1', 'b-1', 'a', ''])
+    assert.is(names.nameAt(Buffer.from(name), 0, name.length), name)
+  for (const name of ['a-1', 'b-1']) assert.is(String(names.bytesOf(name)), name)
+})
+
 test.run()

@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import * as proto from '../../src/generated/peer.ts'
 import { MalformedError, NO_BYTES } from '../../src/lib/bytes.ts'
-import { decode, encode, encodeWithBulk } from '../../src/lib/protobuf.ts'
+import { decode, encode, encodeWithBulk, itemsIn } from '../../src/lib/protobuf.ts'
 import { processFromProto, ruleFromProto, slotsFromProto, stampFromProto } from '../../src/model/proto-values.ts'
 
 const test = suite('protobuf')
@@ -43,5 +43,9 @@ for (const [what, read] of Object.entries({
   'a rule for a long prefix': () => ruleFromProto({ stamp, prefix: Buffer.alloc(257) }),
 }))
   test(`${what} is malformed`, () => assert.throws(read, (error: Error) => error instanceof MalformedError))
+
+test('only the items of the first field are counted', () => {
+  assert.is(itemsIn(Buffer.from([0x0a, 1, 0x0a, 0x10, 5, 0x0a, 0])), 2)
+})
 
 test.run()

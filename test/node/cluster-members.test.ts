@@ -20,4 +20,21 @@ test('a member starts alone only when its view includes the result of discovery'
   assert.equal([members.view.size, members.mayStartAlone()], [1, true])
 })
 
+test('a member with other keys counts as incompatible only without Kubernetes, and prevents a start alone', () => {
+  for (const [disagreement, usesKubernetes, isIncompatible] of [
+    [null, false, false],
+    ['keys', false, true],
+    ['keys', true, false],
+    ['sharding', true, true],
+  ] as const) {
+    const self = { name: 'a', generation: 1, meta: { zone: '' } }
+    const membership = { self: () => self, members: () => [], member: () => undefined, disagreement }
+    const options = { name: 'a', replicas: 1, startWaitMs: 1000, maxAbsenceMs: 0, usesKubernetes }
+    const members = new ClusterMembers(options, new FakeClock(), membership as unknown as Swim, () => false)
+    members.discovered({ candidates: [], wanted: ['a'], isLoaded: true })
+    members.refreshView(false, {} as FeatureLevel)
+    assert.equal([members.hasIncompatibleMember, members.mayStartAlone()], [isIncompatible, !isIncompatible])
+  }
+})
+
 test.run()

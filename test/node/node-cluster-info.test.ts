@@ -97,4 +97,19 @@ test('with a domain, clients receive names, and members keep their addresses', (
   ])
 })
 
+test('a member is in another zone only if both zones are known and differ', () => {
+  const isInOtherZone = (own: string, other: string | null): boolean => {
+    const membership = {
+      self: () => ({ meta: { zone: own } }),
+      member: () => (other !== null ? { meta: { zone: other } } : undefined),
+    }
+    return new NodeClusterInfo({ membership } as never).isInOtherZone('b')
+  }
+  assert.equal(
+    ['west', 'east', '', null].map((other) => isInOtherZone('east', other)),
+    [true, false, false, false],
+  )
+  assert.not.ok(isInOtherZone('', 'west'))
+})
+
 test.run()

@@ -523,6 +523,52 @@ test('after close, a page in flight is dropped, and no more members are asked', 
   assert.is(cluster.network.log.length, calls)
 })
 
+/** A scan at `a` of one key that only its primary `b` has. `copies.areFresh` may change. */
+function withCopies() {
+  const cluster = new ScanCluster()
+  cluster.owners.fill('b')
+  cluster.settle()
+  cluster.member('b').put('key', 'value')
+  const copies = { areFresh: true, searches: 0 }
+  const context = cluster.member('a').context(TIMEOUT_MS)
+  context.store.prepareSearch = () => ++copies.searches > 0
+  const reads = { ...NO_COPIES, mayReadAllHere: () => copies.areFresh }
+  cluster.scans.set('a', new OrderedScan(context, new FanOut(context), reads))
+  return { cluster, copies }
+}
+
+test('a queued search of the copies does not begin if they have become stale, or if it was closed', () => {
+  for (const isClosed of [false, true]) {
+    const { cluster, copies } = withCopies()
+    const scan = cluster.scan()
+    const found: number[] = []
+    scan.next((_, page) => found.push([...(page?.entries ?? [])].length))
+    if (isClosed) scan.close()
+    else copies.areFresh = false
+    cluster.clock.advance(100)
+    assert.equal([found, copies.searches], [isClosed ? [] : [1], 0])
+  }
+})
+
+test('a scan does not leave the unfinished pass of a primary for the copies', () => {
+  const { cluster, copies } = withCopies()
+  const { store } = cluster.member('b')
+  const now = cluster.clock.now.bind(cluster.clock)
+  let passes = 0
+  cluster.clock.now = () => now() + 1000 * passes
+  store.prepareSearch = () => false
+  store.beginPass = () => () => ++passes > 3
+  copies.areFresh = false
+  cluster.scanAll({}, () => (copies.areFresh = true))
+  assert.equal([copies.areFresh, passes, copies.searches], [true, 4, 0])
+})
+
+test('a fenced member returns no page', () => {
+  const cluster = new ScanCluster()
+  cluster.member('b').fenced = true
+  assert.is(cluster.next(cluster.scan()), 'TRY_AGAIN')
+})
+
 test('two scans at the same time do not affect each other', () => {
   const cluster = new ScanCluster()
   const keys = names(1500)

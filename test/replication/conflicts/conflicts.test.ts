@@ -1,4 +1,5 @@
 /** Conflicts: which keys a deposed primary sends, and what their owner does with them. */
+import { mock } from 'node:test'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CallKind } from '../../../src/generated/peer.ts'
@@ -23,6 +24,7 @@ const SECOND = forked(term('winner', FORK + 10), FIRST, FORK)
 
 interface Setting {
   readonly policy?: EvictionPolicy
+  readonly partition?: Context['partition']
 }
 
 class Member {
@@ -30,12 +32,12 @@ class Member {
   readonly conflicts: Conflicts
 
   constructor(name: string, clock: FakeClock, network: FakeNetwork, setting: Setting) {
-    const { policy } = setting
+    const { policy, partition = 'serve' } = setting
     const ringNames = ['loser', 'winner', 'third']
     const present = [{ ...peer(name), leaving: false }]
     const view = new ClusterView({ ringNames, present, confirmedGone: [], replicas: 1 })
     const [store, table, calls] = [newStore(policy), newTable(), network.join(peer(name))]
-    this.context = contextOf({ self: () => peer(name), clock, calls, store, table, view: () => view })
+    this.context = contextOf({ self: () => peer(name), clock, calls, store, table, partition, view: () => view })
     this.conflicts = new Conflicts(this.context, {
       evict: (evicted) => void store.drop(evicted.key, evicted.keyStart, evicted.keyEnd, evicted),
     })
@@ -105,6 +107,26 @@ test('a history that did not begin with a copy of this primary may lack earlier 
   scene.loser.write('old', BEFORE)
   scene.depose(forked(SECOND, term('third', 1), FORK))
   assert.equal(scene.winner.has('old'), [])
+})
+
+test("in a store, a history may also continue this member's copy, or any copy if this member has none", () => {
+  const between = forked(term('third', FORK - 100), FIRST, FORK - 100)
+  for (const [partition, hasCopy, source, kept] of [
+    ['refuse', true, FIRST, ['old']],
+    ['refuse', true, term('fourth', 1), []],
+    ['refuse', false, term('fourth', 1), ['old']],
+    ['serve', true, FIRST, []],
+  ] as const) {
+    const { clock, loser, winner } = new Scene({ partition })
+    const next = forked(SECOND, source, FORK)
+    winner.store('old', BEFORE - 1)
+    loser.write('old', BEFORE)
+    mock.method(loser.context.table, 'copyTerm', () => (hasCopy ? FIRST : null))
+    loser.conflicts.onHistoryChanged(SLOT, between, next)
+    loser.context.table.adopt(SLOT, next)
+    clock.advance(20)
+    assert.equal(winner.has('old'), kept)
+  }
 })
 
 test('protected keys stay, whether keys or the whole slot are sent', () => {

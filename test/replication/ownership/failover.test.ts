@@ -45,6 +45,11 @@ interface Setting {
   readonly partition?: Context['partition']
   /** The slots with that term. All others have a live owner. */
   readonly slots?: SlotSet
+  readonly members?: Partial<Context['members']>
+  /** The members that have not been ready yet. */
+  readonly starting?: readonly string[]
+  /** Whether the third member still reaches the owner. */
+  readonly isServed?: boolean
 }
 
 /** A candidate, an owner that is gone and may return, and a third member that takes nothing. */
@@ -57,6 +62,7 @@ class Scene {
   present = ['me', 'third']
   readonly lostSlots = new LostSlots()
   readonly logged: object[] = []
+  readonly warnings: string[] = []
   readonly context: Context
   readonly failover: Failover
 
@@ -68,6 +74,9 @@ class Scene {
     leaving = false,
     partition = 'serve',
     slots = SlotSet.of([SLOT]),
+    members,
+    starting = [],
+    isServed = false,
   }: Setting) {
     const { clock, lostSlots } = this
     const network = new FakeNetwork(clock)
@@ -81,11 +90,15 @@ class Scene {
     network.join(peer('third')).handle(CallKind.SLOT_STATUS, (_from, body, respond) => {
       this.ballots += decode(proto.SlotStatusRequest, body).ballots.length
       respond?.(
-        encodeSlotStatus(slotsFromProto(decode(proto.SlotStatusRequest, body).slots), () => ({
-          term: known,
-          copy: third ?? null,
-          ...record,
-        })),
+        encodeSlotStatus(
+          slotsFromProto(decode(proto.SlotStatusRequest, body).slots),
+          () => ({
+            term: known,
+            copy: third ?? null,
+            ...record,
+          }),
+          { served: isServed ? slots : new SlotSet(), isStarting: starting.includes('third') },
+        ),
       )
     })
     const views = new Map<string, ClusterView>()
@@ -99,7 +112,8 @@ class Scene {
       self: () => peer('me'),
       clock,
       calls: network.join(peer('me')),
-      logger: { ...SILENT, info: (fields) => this.logged.push(fields) },
+      logger: { ...SILENT, info: (fields) => this.logged.push(fields), warn: (_, text) => this.warnings.push(text) },
+      start: { isStarting: starting.includes('me'), waitsFromMs: 0 },
       table,
       view,
       partition,
@@ -109,6 +123,7 @@ class Scene {
         ...ALL_LIVE,
         isGone,
         voters: () => ({ mayRun: new Map([['owner', this.mayReturn]]), isLoaded: true }),
+        ...members,
       },
     })
     const streams = new SlotStreams(context)
@@ -198,6 +213,7 @@ test('in a store, another copy waits until no listed one can return, or an opera
     assert.equal([scene.after(2 * MAX_ABSENCE_MS), scene.failover.awaited], ['nothing', ['owner']])
     end(scene)
     assert.equal([scene.after(1000), scene.failover.awaited, scene.lostSlots.lostTotal], ['its copy', [], 1])
+    assert.is(scene.warnings.filter((text) => text.startsWith('slots wait')).length, 1)
   }
 })
 
@@ -209,6 +225,46 @@ test('after a stop of all, a cache waits for the absent volumes, and then prefer
   const old = restored('me', 'owner')
   assert.equal([old.after(MAX_ABSENCE_MS - TICK_MS), old.failover.awaited], ['nothing', ['owner']])
   assert.equal([old.after(CANDIDATE_TIMEOUT_MS + 2000), old.lostSlots.lostTotal], ['an empty slot', 1])
+})
+
+const SILENT_OWNER = { unreachable: () => ['owner'] }
+
+test('a silent owner keeps its slot while another member reaches it, but a stopped one does not', () => {
+  const after = (setting: Setting): string => new Scene({ own: copyAt(10), ...setting }).after(1000)
+  assert.is(after({ members: SILENT_OWNER, isServed: true }), 'nothing')
+  assert.is(after({ members: SILENT_OWNER }), 'its copy')
+  assert.is(after({ isServed: true }), 'its copy')
+})
+
+test('members wait startWaitMs for a silent owner only if all are starting and have no copy', () => {
+  const all = { members: SILENT_OWNER, starting: ['me', 'third'] }
+  const waiting = new Scene(all)
+  assert.equal([waiting.after(29_000), waiting.after(CANDIDATE_TIMEOUT_MS + 2000)], ['nothing', 'an empty slot'])
+  for (const change of [{ starting: ['me'] }, { starting: ['third'] }, { members: {} }, { own: copyAt(10) }])
+    assert.is.not(new Scene({ ...all, ...change }).after(CANDIDATE_TIMEOUT_MS + 2000), 'nothing')
+})
+
+test('a cache waits neither for the volume of a scaled-down pod nor for that of a silent owner', () => {
+  const setting = { own: copyAt(1000, { isComplete: false }), listed: ['owner'] }
+  const after = (members: Setting['members'] = {}): string => new Scene({ ...setting, members }).after(5000)
+  assert.equal([{}, { isScaledDown: () => true }, SILENT_OWNER].map(after), ['nothing', 'its copy', 'its copy'])
+})
+
+test('a wait is logged once, again when it needs a takeover, and not by a stopping member', () => {
+  for (const leaving of [false, true]) {
+    const mayRun = new Map([['third', true]])
+    const members = { voters: () => ({ mayRun, isLoaded: true }) }
+    const scene = new Scene({ own: copyAt(10), listed: ['third'], partition: 'refuse', members, leaving })
+    Object.assign(scene.context.store, { log: { syncsWrites: false } })
+    const needing = (...present: string[]): number => {
+      scene.present = present
+      scene.after(10_000)
+      return scene.failover.needingTakeover.size
+    }
+    assert.equal([needing('me'), needing('me', 'third')], [0, 1])
+    const reasons = scene.warnings.map((text) => /^slots wait for (absent members|a takeover)/.exec(text)?.[1])
+    assert.equal(reasons, leaving ? [] : ['absent members', 'a takeover'])
+  }
 })
 
 test('many slots are taken over several turns, under one term and with one line in the log', () => {

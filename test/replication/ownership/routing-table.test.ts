@@ -20,6 +20,9 @@ const test = suite('routing table broadcast')
 const SECOND_MS = 1000
 const OTHER = peer('other')
 
+type Slots = Readonly<Record<'primary' | 'complete', readonly number[]>>
+const PRIMARY: Slots = { primary: [7], complete: [] }
+
 class Scene {
   readonly clock = new FakeClock()
   readonly broadcast: RoutingTableBroadcast
@@ -29,6 +32,7 @@ class Scene {
   version: number | null = null
   present = true
   isMalformed = false
+  slots: Slots = PRIMARY
 
   constructor() {
     const context = {
@@ -54,7 +58,7 @@ class Scene {
                 (error: Error) => error instanceof MalformedError,
               )
             if (version === null) done('lost', null)
-            else done(null, tableOf(version))
+            else done(null, tableOf(version, this.slots))
           })
         },
       },
@@ -82,13 +86,13 @@ class Scene {
   }
 }
 
-function tableOf(version: number): Buffer {
+function tableOf(version: number, { primary, complete }: Slots = PRIMARY): Buffer {
   return encodeTable({
     version,
     primaryVersion: version,
     rules: [],
-    complete: new SlotSet(),
-    primaries: new Map([[term(OTHER.name, 5), SlotSet.of([7])]]),
+    complete: SlotSet.of(complete),
+    primaries: new Map(primary.map((slot) => [term(OTHER.name, 5), SlotSet.of([slot])])),
   })
 }
 
@@ -167,6 +171,20 @@ test('the table of a process that has ended is not requested', () => {
   scene.present = false
   scene.clock.advance(10 * SECOND_MS)
   assert.is(scene.requestedMs.length, requests)
+})
+
+test('a peer has slots if it is a primary or has a complete copy', () => {
+  const hasSlots = (slots: Slots): boolean => {
+    const scene = Object.assign(new Scene(), { slots, version: 3 })
+    scene.broadcast.onVersionAnnounced(OTHER, 3)
+    scene.clock.advance(3 * SECOND_MS)
+    return scene.broadcast.hasPeerWithSlots
+  }
+  assert.equal([PRIMARY, { primary: [], complete: [7] }, { primary: [], complete: [] }].map(hasSlots), [
+    true,
+    true,
+    false,
+  ])
 })
 
 test.run()

@@ -5,7 +5,9 @@ import * as assert from 'uvu/assert'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { Entry } from '../../../src/model/entry.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
+import { OldMarks } from '../../../src/store/eviction/old-marks.ts'
 import { createStore, type EvictionPolicy } from '../../../src/store/index.ts'
+import type { Indexes } from '../../../src/store/indexes/indexes.ts'
 import { MAX_IDLE_MS } from '../../../src/store/options.ts'
 import { EPOCH_MS } from '../../support/fake-clock.ts'
 
@@ -44,6 +46,16 @@ test('the idle time of an unused key grows to its limit and stays there, also in
     const idleMs = new Set(keys.map((key) => store.describe(key, 0, key.length, nowMs)?.idleMs))
     assert.equal([...idleMs], [Math.min(days * DAY_MS, MAX_IDLE_MS)], `after ${days} days`)
   }
+})
+
+test('one slot is examined each second, also after the clock has jumped back', () => {
+  const slots: number[] = []
+  const marks = new OldMarks({ tables: { visit: (slot: number) => slots.push(slot) } } as unknown as Indexes)
+  const examined = [0, 999, 1000, -5000].map((ms) => {
+    marks.tick(EPOCH_MS + ms)
+    return slots.splice(0)
+  })
+  assert.equal(examined, [[0], [], [1], [2]])
 })
 
 test('a key stays old if each of its members is replaced before it has examined the key', () => {

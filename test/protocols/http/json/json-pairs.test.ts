@@ -10,7 +10,7 @@ import * as assert from 'uvu/assert'
 import type { Limits } from '../../../../src/cache/cache.ts'
 import { ValueKind } from '../../../../src/model/entry.ts'
 import { CacheError } from '../../../../src/model/errors.ts'
-import { MAX_PAIRS, PairReader } from '../../../../src/protocols/http/json/json-pairs.ts'
+import { MAX_PAIRS, maxItems, PairReader } from '../../../../src/protocols/http/json/json-pairs.ts'
 import { MAX_DEPTH } from '../../../../src/requests/json-scanner.ts'
 
 const test = suite('json pairs')
@@ -286,5 +286,10 @@ function parseOrUndefined(text: string): unknown {
 function isStorable(value: unknown): boolean {
   return typeof value !== 'string' || (value.isWellFormed() && isUtf8(Buffer.from(value)))
 }
+
+test('the number of items is estimated by the commas, up to a limit', () => {
+  const body = Buffer.from('["a","b","c"]')
+  assert.equal([maxItems(body, 10), maxItems(body, 2), maxItems(body, 10, 5)], [3, 2, 2])
+})
 
 test.run()

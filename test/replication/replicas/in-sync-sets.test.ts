@@ -1,0 +1,40 @@
+/** When a starting replica of a store waits for an in-sync set that lists it. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Context } from '../../../src/replication/core/context.ts'
+import { InSyncSets } from '../../../src/replication/replicas/in-sync-sets.ts'
+import type { Replicas } from '../../../src/replication/replicas/replicas.ts'
+import { FakeClock } from '../../support/fake-clock.ts'
+import { term } from '../../support/terms.ts'
+import { FakeNetwork, peer } from '../fakes.ts'
+
+const test = suite('in-sync sets')
+
+const TERM = term('primary', 2)
+const LISTED = { ms: 3, counter: 0, term: TERM, members: ['primary', 'me'], voters: 3 }
+const USUAL = { partition: 'refuse', refusesWrites: false, isNeeded: true, set: null, since: 'running' } as const
+
+for (const [waits, rule, changes] of [
+  [true, 'without a set', {}],
+  [false, 'once it is listed', { set: LISTED }],
+  [true, 'if the set lists only others', { set: { ...LISTED, members: ['primary'] } }],
+  [true, 'if the set lists an earlier process', { set: LISTED, since: 'crashed' }],
+  [true, 'if the set is of another history', { set: { ...LISTED, term: term('primary', 1) } }],
+  [false, 'in a cache', { partition: 'serve' }],
+  [false, 'without a quorum', { refusesWrites: true }],
+  [false, 'if its primary asks for no lease', { isNeeded: false }],
+] as const)
+  test(`a replica ${waits ? 'waits' : 'does not wait'} ${rule}`, () => {
+    const { partition, refusesWrites, isNeeded, set, since } = { ...USUAL, ...changes }
+    const clock = new FakeClock()
+    const calls = new FakeNetwork(clock).join(peer('me'))
+    const context = { clock, calls, partition, self: () => peer('me'), table: { knownTerm: () => TERM } }
+    const lease = { refusesWrites, isNeededBy: () => isNeeded } as unknown as ConstructorParameters<
+      typeof InSyncSets
+    >[2]
+    const sets = new InSyncSets(context as unknown as Context, {} as Replicas, lease)
+    sets.restored(0, set, since)
+    assert.is(sets.awaitsListing(0), waits)
+  })
+
+test.run()
