@@ -37,7 +37,7 @@ import { mayBlock, overlaps } from './overlap.ts'
 import { adaptTo, type Output, Pipeline, type PipelineContext, rememberKeys } from './pipeline.ts'
 import type { ClusterRedirects } from './redirects.ts'
 import { type Queued, TransactionExecutor } from './transaction.ts'
-import { workOf } from './work-of.ts'
+import { workOf, workOfBatch } from './work-of.ts'
 
 export interface DispatcherContext extends PipelineContext, ManyKeysContext {
   readonly table: CommandTable
@@ -283,7 +283,8 @@ export class Dispatcher {
    */
   executeBatch(batch: CommandBatch): number {
     if (batch.count === 0) return -1
-    const executed = this.#pipeline.idle && this.#output.ticket.admits(batch.count) ? this.#executeLocally(batch) : 0
+    const mayRun = this.#pipeline.idle && this.#output.ticket.admits(workOfBatch(batch.count))
+    const executed = mayRun ? this.#executeLocally(batch) : 0
     const begun = this.#redirects === null ? this.#startBatch(batch, executed) : executed
     if (begun === 0) return -1
     const session = this.#session
@@ -309,7 +310,7 @@ export class Dispatcher {
       )
     })
     const { ticket } = this.#output
-    if (executed > 0) ticket.finish(ticket.begin(executed))
+    if (executed > 0) ticket.finish(ticket.begin(workOfBatch(executed)))
     let writes = false
     for (let i = 0; i < executed; ) {
       const command = batch.commandOf(i)

@@ -42,3 +42,11 @@ export function workOf(command: ResolvedCommand | undefined, args: Arguments, qu
   if (action.kind !== 'direct' || action.script === undefined) return keys || LIGHT_KEYS
   return Math.max(1, keys, Math.floor(args.count / SCRIPT_ARGUMENTS_PER_KEY))
 }
+
+/**
+ * The keys that a batch of commands counts for if this member executes it at once. Such a command
+ * takes about a sixteenth of the time of a forwarded one, and leaves no objects behind.
+ */
+export function workOfBatch(commands: number): number {
+  return 1 + Math.ceil((commands - 1) / 16)
+}
