@@ -29,12 +29,12 @@ export const FAN_OUT_KEYS = 64
  * No further work begins while this many keys are active. Higher: single requests wait behind
  * longer batches at the primaries. Lower: smaller batches, which cost more for each key.
  */
-const MAX_ACTIVE_KEYS = 1000
+const MAX_ACTIVE_KEYS = 900
 /**
  * The keys that a pipeline may begin in one turn. No client counts for more active keys, because a
  * long list is not begun all at once either.
  */
-const PORTION_KEYS = 500
+const PORTION_KEYS = 300
 /** The share of the held keys that one request counts for at most, so that others run beside it. */
 const MAX_REQUEST_SHARE = 3 / 4
 /**

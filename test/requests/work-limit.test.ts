@@ -29,19 +29,20 @@ function scene(clock: FakeClock = new FakeClock()) {
     log.length = 0
     return tickets
   }
-  /** Takes the active keys, but only a quarter of the memory. */
+  /** Takes the active keys, but little of the memory. */
   const occupy = (): WorkTicket[] => {
-    const tickets = [limit.newTicket(), limit.newTicket()]
-    for (const ticket of tickets) ticket.begin(500)
+    const tickets = [limit.newTicket(), limit.newTicket(), limit.newTicket()]
+    for (const ticket of tickets) ticket.begin(300)
     return tickets
   }
   return { clock, limit, log, warnings, ask, fill, occupy }
 }
 
 test('requests beyond the active keys wait, and begin in their order of arrival', () => {
-  const { clock, log, ask } = scene()
-  const [a, b] = [ask('a', 500), ask('b', 500)]
-  ask('c', 500)
+  const { clock, limit, log, ask } = scene()
+  limit.newTicket().begin(300)
+  const [a, b] = [ask('a', 300), ask('b', 300)]
+  ask('c', 300)
   ask('d', 2)
   clock.advance(10)
   assert.equal(log, ['a', 'b'])
@@ -56,11 +57,11 @@ test('requests beyond the active keys wait, and begin in their order of arrival'
 
 test('requests that finish at once cannot fill a turn of the event loop', () => {
   const { clock, log, ask } = scene()
-  for (const name of 'abc') ask(name, 500).finish()
-  assert.equal(log, ['a', 'b'])
+  for (const name of 'abcd') ask(name, 300).finish()
+  assert.equal(log, ['a', 'b', 'c'])
   clock.advance(10)
-  ask('d', 500)
-  assert.equal(log, ['a', 'b', 'c', 'd'])
+  ask('e', 300)
+  assert.equal(log, ['a', 'b', 'c', 'd', 'e'])
 })
 
 test('one key waits only if something is ahead of it on its connection', () => {
@@ -183,7 +184,6 @@ test('waiting requests begin in steps of the request queue, and a step ends with
 test('a client stalls after 100 ms without progress, and 1 ms more for every ten keys', () => {
   const { clock, limit, occupy } = scene()
   const [working] = occupy()
-  limit.newTicket().begin(500)
   clock.advance(150)
   working?.finish(working.begin(10))
   const openAfter = (ms: number): boolean => {
@@ -191,7 +191,7 @@ test('a client stalls after 100 ms without progress, and 1 ms more for every ten
     return limit.isOpen
   }
   assert.equal([49, 1].map(openAfter), [false, true])
-  limit.newTicket().begin(3000)
+  for (const keys of [1500, 1500]) limit.newTicket().begin(keys)
   assert.equal([149, 1].map(openAfter), [false, true])
   clock.advance(1000)
   assert.is(clock.pending, 0, 'an idle limit has no timer')
@@ -201,11 +201,10 @@ test('a stalled client is active again when it begins more work, but not when it
   const { clock, limit, occupy } = scene()
   const tickets = occupy()
   clock.advance(1000)
-  limit.newTicket().begin(500)
-  limit.newTicket().begin(100)
+  for (const keys of [300, 300, 299]) limit.newTicket().begin(keys)
   for (const ticket of tickets) ticket.finish(1)
   assert.ok(limit.isOpen)
-  for (const ticket of tickets) ticket.begin(500)
+  for (const ticket of tickets) ticket.begin(300)
   assert.not.ok(limit.isOpen)
   clock.advance(1000)
   assert.ok(limit.isOpen)
@@ -231,9 +230,9 @@ test('the free key is not counted, and is gone once other work has begun', () =>
   assert.equal([heavy.begin(2), heavy.admits(1)], [2, false])
 })
 
-test('a turn admits 500 keys or one larger request, while others wait', () => {
+test('a turn admits 300 keys or one larger request, while others wait', () => {
   for (const [keys, during] of [
-    [2, 500],
+    [2, 300],
     [700, 700],
   ] as const) {
     const { clock, limit, ask } = scene()
@@ -244,9 +243,9 @@ test('a turn admits 500 keys or one larger request, while others wait', () => {
     ticket.wait(keys, () => note(during))
     ask('waits', 3000)
     clock.advance(0)
-    note(500)
+    note(300)
     ticket.begin(100)
-    note(400)
+    note(200)
     assert.equal(admitted, [true, false, true, false, true, false])
   }
 })
@@ -260,7 +259,7 @@ test('the rest of a turn needs memory, and ends when the client rests or waits a
   for (const end of ends) {
     const { clock, limit, occupy } = scene()
     const ticket = limit.newTicket()
-    ticket.wait(10, () => ticket.begin(400))
+    ticket.wait(10, () => ticket.begin(200))
     clock.advance(0)
     occupy()
     assert.equal([ticket.admits(100), ticket.admits(101)], [true, false])
