@@ -29,7 +29,7 @@ export interface Loss {
 }
 
 const READS: ReadonlySet<string> = new Set(['GET', 'HGET', 'LRANGE', 'inspect'])
-/** For how long after a partition a member may serve its own copy: see `consistency.md`. */
+/** For how long after a partition a member may serve its own copy: see `guarantees.md`. */
 export const STALE_US = 15_000_000
 
 export function nowUs(): number {

@@ -10,7 +10,7 @@ import type { End, Span } from './timeline.ts'
 
 const test = suite('simulation: exemptions')
 
-const PAGES = ['concepts/consistency.md', 'reference/writes.md']
+const PAGES = ['reference/guarantees.md', 'reference/writes.md']
   .map((page) => readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8'))
   .join()
 const WRITER = {} as End['instance']
