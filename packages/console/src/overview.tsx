@@ -96,7 +96,7 @@ function VerdictPanel({ level, title, text, checks, update }: Overview['verdict'
 
 function CapacityPanel({ profile, copies, maxBytes }: Overview['capacity']): JSX.Element {
   return (
-    <Panel title="Capacity" note={`profile ${profile}`}>
+    <Panel title="Capacity" note={`${profile} profile`}>
       <p class="pad">
         About <b>{bytes(maxBytes)}</b> of entries, with {copies === 1 ? 'one copy' : `${copies} copies`} of each.
       </p>
