@@ -297,14 +297,16 @@ export class MemoryPressure {
    */
   #isStandIn(slot: number, ring: Ring = this.#context.view().fullRing): boolean {
     const { self, store, view } = this.#context
-    const primary = this.#streams.of(slot)?.peer.name
-    if (primary === undefined) return false
+    const peer = this.#streams.of(slot)?.peer
+    if (peer === undefined) return false
+    const primary = peer.name
     // Stand-in copies are emptied when memory is short. A copy is not a stand-in if its primary is
-    // gone or leaving, because this member may need it to take the slot over. The exception is a
-    // leaving primary that brings the slot back on its volume. It does not apply without replicas,
-    // where every rolling update depends on these failovers.
-    const returnsWithSlot = view().isLeaving(primary) && store.log !== null && view().replicas > 0
-    if (!view().isAvailable(primary) && !returnsWithSlot) return false
+    // gone, restarted or leaving, because this member may need it to take the slot over. The
+    // exception is a leaving primary that brings the slot back on its volume. It does not apply
+    // without replicas, where every rolling update depends on these failovers.
+    if (view().generationOf(primary) !== peer.generation) return false
+    const returnsWithSlot = store.log !== null && view().replicas > 0
+    if (view().isLeaving(primary) && !returnsWithSlot) return false
     return !view().isAssigned(slot, self().name, ring)
   }
 

@@ -8,10 +8,14 @@ import { EARLIER, Scene, SLOT } from '../replica-scene.ts'
 
 const test = suite('memory pressure')
 
-for (const hasTakenOver of [false, true])
-  test(`a stand-in copy is ${hasTakenOver ? 'kept if its member has just become the primary' : 'emptied'}`, () => {
+for (const [what, hasTakenOver, restarts] of [
+  ['emptied', false, 0],
+  ['kept if its member has just become the primary', true, 0],
+  ['kept if its primary has restarted, and may lack the last writes', false, 1],
+] as const)
+  test(`a stand-in copy is ${what}`, () => {
     const scene = new Scene({ store: newStore('noeviction') }).streamed(EARLIER, 'value')
-    const present = [{ name: EARLIER.name, generation: EARLIER.generation, leaving: false }]
+    const present = [{ name: EARLIER.name, generation: EARLIER.generation + restarts, leaving: false }]
     const view = new ClusterView({ ringNames: [EARLIER.name], present, confirmedGone: [], replicas: 1 })
     const pressure = new MemoryPressure({ ...scene.context, view: () => view }, scene.streams, { request: () => {} })
     Object.defineProperties(scene.store, { freeBytes: { value: 0 }, availableBytes: { value: 0 } })
@@ -21,7 +25,7 @@ for (const hasTakenOver of [false, true])
       scene.table.take(SLOT, term('me', 300))
     }
     scene.pass(100)
-    assert.equal([scene.store.slotEntries(SLOT), pressure.refusedTotal], hasTakenOver ? [1, 0] : [0, 1])
+    assert.equal([scene.store.slotEntries(SLOT), pressure.refusedTotal], what === 'emptied' ? [0, 1] : [1, 0])
   })
 
 test.run()
