@@ -90,7 +90,7 @@ export class ServiceLabel {
   }
 
   discovered({ candidates }: DiscoverySnapshot): void {
-    this.#pods = candidates.filter((pod): pod is Pod => pod.name !== null && !pod.stopping)
+    this.#pods = candidates.filter((pod): pod is Pod => pod.name !== null)
     for (const tasks of [this.#tasks, this.#primaryTasks])
       for (const name of tasks.keys()) if (!this.#pods.some((pod) => pod.name === name)) tasks.delete(name)
   }
@@ -103,7 +103,7 @@ export class ServiceLabel {
     if (this.#parts.labels === undefined) return
     const nowMs = this.#parts.clock.now()
     for (const pod of this.#pods) {
-      const task = this.#taskFor(pod, nowMs)
+      const task = pod.stopping ? null : this.#taskFor(pod, nowMs)
       if (task === null) this.#tasks.delete(pod.name)
       else {
         this.#tasks.set(pod.name, task)
@@ -123,13 +123,16 @@ export class ServiceLabel {
     const { clock, isPrimary, labels, membership } = this.#parts
     if (labels?.hasPrimary !== true) return
     const own = isPrimary() ? this.#pods.find(({ uid }) => uid === membership.self().meta.uid) : undefined
-    const serves = own !== undefined && !own.lacksPrimaryLabel && !own.lacksLabel && own.isReady
+    // A deleted pod can become the primary while it waits for its turn (`stop-turn.ts`). It sets
+    // its own label, but removes none, because it will soon leave the Service.
+    const serves = own?.stopping === false && !own.lacksPrimaryLabel && !own.lacksLabel && own.isReady
     for (const pod of this.#pods) {
       const member = membership.member(pod.name)
       // The pod of an unreachable member keeps the label `primary`, because that member may be the
       // primary on the other side of a partition.
       const isOutOfReach = member?.meta.uid === pod.uid && member.state !== 'alive'
-      const isWrong = pod === own ? pod.lacksPrimaryLabel : serves && !pod.lacksPrimaryLabel && !isOutOfReach
+      const keepsLabel = isOutOfReach || pod.stopping
+      const isWrong = pod === own ? pod.lacksPrimaryLabel : serves && !pod.lacksPrimaryLabel && !keepsLabel
       if (!isWrong) {
         this.#primaryTasks.delete(pod.name)
         continue

@@ -36,6 +36,18 @@ scenario('the Service has a pod throughout a rolling update, and the primary sta
   assert.equal([primary(), run.platform.primaryPods()], [after, [after]])
 })
 
+scenario('a deleted pod that becomes the primary while it waits for its turn joins the Service', (run, primary) => {
+  const first = primary()
+  // Both other pods wait for the unready pod, so either successor is deleted.
+  run.platform.setReady(first, false)
+  run.clock.advance(1000)
+  for (const name of run.instances.keys()) if (name !== first) run.platform.stopping(name)
+  run.clock.advance(1000)
+  run.kill(first, true)
+  run.clock.advance(4500)
+  assert.ok(run.platform.primaryPods().includes(primary()))
+})
+
 scenario('a killed primary is replaced in the Service, and does not return to it', (run, primary) => {
   const killed = run.instance(primary())
   run.kill(killed.name, true)
