@@ -86,6 +86,11 @@ test('http: a response that precedes the body of its request drops no pipelined 
   withHttp(0, async (port) => {
     const refused = 'POST /none HTTP/1.1\r\nhost: a\r\ncontent-length: 2\r\n\r\n{}'
     assert.is(statusesOf(await raw(port, refused + LAST_GET)), '404,200')
+    const socket = connect(port, '127.0.0.1')
+    socket.write(refused.slice(0, -2))
+    await once(socket, 'readable')
+    socket.write(`{}${LAST_GET}`)
+    assert.is(statusesOf(await text(socket)), '404,200')
   }))
 
 test('http: a request whose body arrives after the age is answered', () =>

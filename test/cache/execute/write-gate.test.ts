@@ -37,10 +37,11 @@ class Scene extends CacheCluster {
     primary.store.log = Object.assign(this.log, { applied() {} }) as unknown as StoreLog
     primary.canAcknowledge = () => true
     primary.waitForAck = (_slot, _all, _timeoutMs, done) => done(true)
-    this.at('b').handleAtomic((_request, keys, execute) => {
-      this.run(keys.map(String), execute)
-      return Buffer.of()
-    })
+    for (const cache of this.caches.values())
+      cache.handleAtomic((_request, keys, execute) => {
+        this.run(keys.map(String), execute)
+        return Buffer.of()
+      })
     if (delay === 'the disk') this.log.admission = 'wait'
     else if (delay === 'memory') {
       this.value = 'v'.repeat(MAKE_SPACE_BYTES)
@@ -156,6 +157,31 @@ for (const [name, write] of Object.entries(ENTRIES))
     scene.send(write)
     scene.clock.advance(2 * TIMEOUT_MS)
     assert.equal([scene.written, scene.results], [[], ['TRY_AGAIN']])
+  })
+
+for (const [name, write] of Object.entries(ENTRIES))
+  test(`if another replica is in sync, ${name} waits for a new one only with ack=all`, () => {
+    const results = [AckMode.Replica, AckMode.All].map((ack) => {
+      const scene = Object.assign(new Scene('a new replica'), { ack })
+      scene.primary.needsNewCopy = (_slot, all) => all
+      scene.send(write)
+      scene.clock.advance(100)
+      return scene.results
+    })
+    assert.equal(results, [['OK'], []])
+  })
+
+for (const [name, write] of Object.entries(ENTRIES))
+  test(`${name} is executed by the new primary if its slots move while it waits`, () => {
+    const scene = new Scene('the disk')
+    scene.send(write)
+    scene.clock.advance(100)
+    scene.owners.fill('a')
+    scene.settle()
+    scene.end()
+    scene.clock.advance(TIMEOUT_MS)
+    assert.equal([scene.written, scene.results], [[], ['OK']])
+    assert.is(scene.member('a').written.length, name.endsWith('command') ? 1 : 2)
   })
 
 test('when the disk has caught up, writes begin in their order, with or without locks', () => {

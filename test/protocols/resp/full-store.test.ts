@@ -205,6 +205,21 @@ test('a full store lets a script overwrite a value after a removal, or with the 
   assert.is(await run(`redis.call('DEL', 'lock') ${increment}`), ':3\r\n')
 })
 
+test('a transaction that has used up the overdraft refuses its later writes', async () => {
+  for (const first of [
+    ['SET', '{k}first', 'v'],
+    ['EVAL', "redis.call('SET', KEYS[1], 'v')", '1', '{k}first'],
+  ]) {
+    const at = await member(LIMIT_BYTES)
+    await send(at, [['SET', '{k}source', 'v']])
+    const apply = at.store.apply.bind(at.store)
+    at.store.apply = (entry, ...rest) => (String(entry.keyBytes()) === '{k}target' ? 'full' : apply(entry, ...rest))
+    const replies = await send(at, [['MULTI'], first, ['SET', '{k}target', 'v'], ['DEL', '{k}source'], ['EXEC']])
+    assert.match(replies, /-OOM .*\r\n-OVERLIMIT /, replies)
+    assert.is(await send(at, [['EXISTS', '{k}source']]), ':1\r\n')
+  }
+})
+
 test('scripts that free a little and store more stop within the overdraft, and a pop still works then', async () => {
   const full = await member(LIMIT_BYTES)
   const jobs = Array.from({ length: 200 }, (_, i) => `${i}`)

@@ -1,6 +1,8 @@
-/** When a starting replica of a store waits for an in-sync set that lists it. */
+/** When a starting replica of a store waits for an in-sync set, and a write for a sync. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { HybridClock } from '../../../src/model/hybrid-clock.ts'
+import { SlotSet } from '../../../src/model/slot-set.ts'
 import type { Context } from '../../../src/replication/core/context.ts'
 import { InSyncSets } from '../../../src/replication/replicas/in-sync-sets.ts'
 import type { Replicas } from '../../../src/replication/replicas/replicas.ts'
@@ -9,6 +11,8 @@ import { term } from '../../support/terms.ts'
 import { FakeNetwork, peer } from '../fakes.ts'
 
 const test = suite('in-sync sets')
+
+type Lease = ConstructorParameters<typeof InSyncSets>[2]
 
 const TERM = term('primary', 2)
 const LISTED = { ms: 3, counter: 0, term: TERM, members: ['primary', 'me'], voters: 3 }
@@ -29,12 +33,40 @@ for (const [waits, rule, changes] of [
     const clock = new FakeClock()
     const calls = new FakeNetwork(clock).join(peer('me'))
     const context = { clock, calls, partition, self: () => peer('me'), table: { knownTerm: () => TERM } }
-    const lease = { refusesWrites, isNeededBy: () => isNeeded } as unknown as ConstructorParameters<
-      typeof InSyncSets
-    >[2]
+    const lease = { refusesWrites, isNeededBy: () => isNeeded } as unknown as Lease
     const sets = new InSyncSets(context as unknown as Context, {} as Replicas, lease)
     sets.restored(0, set, since)
     assert.is(sets.awaitsListing(0), waits)
   })
+
+test('a write waits for a sync as soon as a set without a replica is proposed', () => {
+  const clock = new FakeClock()
+  const events: string[] = []
+  const rangeEnd = (_from: number, to: number): number => to
+  const context = {
+    clock,
+    calls: new FakeNetwork(clock).join(peer('primary')),
+    hybrid: new HybridClock(clock),
+    partition: 'refuse',
+    self: () => peer('primary'),
+    isFenced: () => false,
+    view: () => ({ size: 3 }),
+    members: { voters: () => ({ mayRun: { size: 3 } }) },
+    store: { log: { whenSynced: () => events.push('sync') } },
+    table: {
+      primariesByTerm: () => [[TERM, SlotSet.all()]],
+      termRangeEnd: rangeEnd,
+      // No proposal is sent to the other members, so none is recorded.
+      primarySlots: new SlotSet(),
+    },
+  }
+  const replicas = { all: () => [], of: () => [], rangeEnd } as unknown as Replicas
+  const sets = new InSyncSets(context as unknown as Context, replicas, { isQuorum: () => true } as unknown as Lease)
+  sets.restored(0, LISTED, 'running')
+  sets.whenDurable(0, 100, () => events.push('durable'))
+  sets.review()
+  sets.whenDurable(0, 100, () => events.push('durable'))
+  assert.equal([events, sets.of(0)], [['durable', 'sync'], LISTED])
+})
 
 test.run()
