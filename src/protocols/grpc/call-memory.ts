@@ -33,7 +33,7 @@ const STREAM_WINDOW_BYTES = 64 * 1024
  */
 const PREFIX_BYTES = 5
 /** The memory of the objects of a call, in grpc-js and in Node.js. */
-const CALL_BYTES = 16 * 1024
+export const CALL_BYTES = 16 * 1024
 const CANCELLED = { code: status.CANCELLED, details: 'the call has ended' }
 
 /**

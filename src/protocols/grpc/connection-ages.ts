@@ -20,7 +20,7 @@ const MAX_REPEATABLE_BYTES = 200 * 1024
 const PROXY_HEADERS = ['x-forwarded-for', 'x-forwarded-proto']
 const WAITING_METHOD = '/jackdaw.cache.v1.Cache/GetLease'
 
-interface CallInternals extends ServerInterceptingCall {
+export interface CallInternals extends ServerInterceptingCall {
   readonly stream: ServerHttp2Stream
   readonly metadata: Metadata
 }

@@ -1,7 +1,7 @@
 /**
  * The gRPC server: cache.proto, cluster.proto, health and reflection, on grpc-js.
  *
- * It limits the number of connections, the calls on each connection and their memory
+ * It limits the number of connections, of calls (call-limit.ts) and their memory
  * (connection.ts), the size of a message, the time for a request to arrive and for a response to be
  * read, and the time without a call or without a response to a ping. The rate of pings by clients
  * is not limited.
@@ -28,6 +28,7 @@ import { KeyWatches } from '../../requests/key-watches.ts'
 import { LeaseReads } from '../../requests/lease-reads.ts'
 import { CacheService } from './cache-service.ts'
 import { callInterceptor } from './call-interceptor.ts'
+import { callLimitInterceptor, MAX_CONCURRENT_CALLS } from './call-limit.ts'
 import { CallLogins } from './call-logins.ts'
 import { ClusterService } from './cluster-service.ts'
 import { Connections } from './connection.ts'
@@ -75,8 +76,6 @@ const HEALTH_SERVICE = 'grpc.health.v1.Health'
  * lengths.
  */
 const MESSAGE_MARGIN_BYTES = 1024
-/** Maximum number of calls at a time on one connection. Clients queue further calls. */
-const MAX_CONCURRENT_CALLS = 100
 /**
  * The server sends an HTTP/2 ping at this interval, and closes the connection if the client does
  * not answer within the timeout.
@@ -124,6 +123,7 @@ export class GrpcServer {
     this.#server = new Server({
       interceptors: [
         ageInterceptor(clock, options.connectionAgeMs ?? (() => Number.POSITIVE_INFINITY)),
+        callLimitInterceptor(clock, clientMemory.work.limits.executionBytes, () => this.#listener.connections),
         callInterceptor({
           counters: this.#counters,
           clock,

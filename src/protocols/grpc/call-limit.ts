@@ -1,0 +1,58 @@
+/**
+ * Call limit: bounds the gRPC calls of all connections together. Each call takes memory from its
+ * first frame on, before the work limit or any handler can refuse it.
+ *
+ * While too many calls are open, each connection that begins a further one gets its share as
+ * `SETTINGS_MAX_CONCURRENT_STREAMS`. Clients queue the rest. A call that is already on its way is
+ * refused by HTTP/2 itself, and the client may repeat it (RFC 9113, sections 5.1.2 and 8.7).
+ */
+import type { Http2Session } from 'node:http2'
+import type { ServerInterceptor } from '@grpc/grpc-js'
+import { type Clock, coalesced } from '../../lib/clock.ts'
+import { CALL_BYTES } from './call-memory.ts'
+import type { CallInternals } from './connection-ages.ts'
+
+/** Maximum number of calls at a time on one connection. Clients queue further calls. */
+export const MAX_CONCURRENT_CALLS = 100
+/** The shares end once at most half of the limit has been in use for this long. */
+const CALM_MS = 2000
+
+/**
+ * Returns an interceptor that only observes calls, and must get the call of grpc-js. The calls take
+ * at most about `limitBytes`: one half before the shares apply, and one half in the shares.
+ */
+export function callLimitInterceptor(clock: Clock, limitBytes: number, connections: () => number): ServerInterceptor {
+  const maxCalls = limitBytes / 2 / CALL_BYTES
+  /** Streams such as `Watch` may never end, so they do not use up a connection's share. */
+  const streams = new WeakMap<Http2Session, number>()
+  const limited = new Set<Http2Session>()
+  let calls = 0
+  let peakCalls = 0
+  const checkLater = coalesced(clock, CALM_MS, () => {
+    for (const session of limited) {
+      if (!session.destroyed && peakCalls > maxCalls / 2) continue
+      limited.delete(session)
+      if (!session.destroyed) session.settings({ maxConcurrentStreams: MAX_CONCURRENT_CALLS })
+    }
+    peakCalls = calls
+    if (limited.size > 0) checkLater()
+  })
+  return (method, observed) => {
+    const call = observed as CallInternals
+    const { session } = call.stream
+    if (session === undefined) return call
+    const count = (delta: number): void => {
+      calls += delta
+      if (method.responseStream) streams.set(session, (streams.get(session) ?? 0) + delta)
+    }
+    count(1)
+    call.stream.once('close', () => count(-1))
+    peakCalls = Math.max(peakCalls, calls)
+    if (calls <= maxCalls || limited.has(session)) return call
+    const share = Math.ceil(maxCalls / connections()) + (streams.get(session) ?? 0)
+    session.settings({ maxConcurrentStreams: Math.min(share, MAX_CONCURRENT_CALLS) })
+    limited.add(session)
+    checkLater()
+    return call
+  }
+}
