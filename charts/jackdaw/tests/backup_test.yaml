@@ -119,5 +119,5 @@ tests:
       metrics.prometheusRule.enabled: true
       backup.enabled: true
     asserts:
-      - lengthEqual: { path: "spec.groups[0].rules", count: 30 }
-      - matchRegex: { path: "spec.groups[0].rules[29].expr", pattern: 'last_schedule_time\{namespace="caches",cronjob="jackdaw-backup"\}' }
+      - lengthEqual: { path: "spec.groups[0].rules", count: 31 }
+      - matchRegex: { path: "spec.groups[0].rules[30].expr", pattern: 'last_schedule_time\{namespace="caches",cronjob="jackdaw-backup"\}' }

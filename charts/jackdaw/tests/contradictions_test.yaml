@@ -96,4 +96,4 @@ tests:
       metrics.prometheusRule.disabled: [JackdawHitRatio]
     asserts:
       - failedTemplate:
-          errorPattern: 'metrics.prometheusRule.disabled has JackdawHitRatio, but there is no such alert: the alerts are JackdawAbsent, JackdawMemberMissing'
+          errorPattern: 'metrics.prometheusRule.disabled contains JackdawHitRatio, but there is no such alert: the alerts are JackdawAbsent, JackdawMemberMissing'

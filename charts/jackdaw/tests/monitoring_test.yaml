@@ -45,8 +45,8 @@ tests:
               description: A member sees {{ $value }} of 5 members alive. The others serve all keys, but if another one fails, entries can be lost.
               runbook_url: https://example.com/runbooks/cluster.md#jackdawmembermissing
               dashboard_url: https://example.com/d/jackdaw
-      - matchRegex: { path: "spec.groups[0].rules[15].expr", pattern: "0.92 \\* .*jackdaw_container_memory_limit_bytes" }
-      - lengthEqual: { path: "spec.groups[0].rules", count: 29 }
+      - matchRegex: { path: "spec.groups[0].rules[16].expr", pattern: "0.92 \\* .*jackdaw_container_memory_limit_bytes" }
+      - lengthEqual: { path: "spec.groups[0].rules", count: 30 }
   - it: has alerts for a partition into equal halves, an emptied cache and restarting pods
     template: templates/prometheusrule.yaml
     set:
@@ -62,9 +62,10 @@ tests:
           path: "spec.groups[0].rules[6].expr"
           value: >-
             (sum(jackdaw_slots_failed_over_total{namespace="caches",pod=~"jackdaw-[0-9]+"} and (time() - jackdaw_process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"} < 900)) >= 16384)
-            and count(jackdaw_build_info{namespace="caches",pod=~"jackdaw-[0-9]+"} offset 20m) > 0 unless max(jackdaw_disk_free_bytes{namespace="caches",pod=~"jackdaw-[0-9]+"}) > 0
+            and (count(jackdaw_build_info{namespace="caches",pod=~"jackdaw-[0-9]+"} offset 20m) > 0 or max(max_over_time(jackdaw_disk_free_bytes{namespace="caches",pod=~"jackdaw-[0-9]+"}[1d] offset 20m)) > 0)
+            unless max(jackdaw_disk_loaded_records{namespace="caches",pod=~"jackdaw-[0-9]+"}) > 0
       - equal:
-          path: "spec.groups[0].rules[20].expr"
+          path: "spec.groups[0].rules[21].expr"
           value: changes(max by (pod) (jackdaw_process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"})[30m:30s]) > 2
   - it: expects at least minReplicas members with an autoscaler
     template: templates/prometheusrule.yaml
@@ -78,7 +79,7 @@ tests:
     set:
       metrics.prometheusRule: { enabled: true, disabled: [JackdawHitRatioLow] }
     asserts:
-      - lengthEqual: { path: "spec.groups[0].rules", count: 28 }
+      - lengthEqual: { path: "spec.groups[0].rules", count: 29 }
   - it: creates a ConfigMap for the sidecar of Grafana
     template: templates/dashboard.yaml
     set:
