@@ -186,6 +186,25 @@ test('a full replica stops scripts that begin by storing, and the others within 
   run.close()
 })
 
+test('a store that scripts have taken far over its limit can give a replica a new copy', () => {
+  const node = { evictionPolicy: 'noeviction', maxMemoryBytes: 4 * MIB, unshardedDatabases: 0xffff } as const
+  const run = cluster({ nodes: 2, seed: 1, node, gossipedDatabasesOf: () => node.unshardedDatabases })
+  const members = [run.start('jackdaw-0'), run.start('jackdaw-1')]
+  run.untilAgreed()
+  const primary = members.find((member) => isPrimary(member, 'key')) as Instance
+  const { name } = members.find((member) => member !== primary) as Instance
+  const store = (i: number): Operation[] => [setOf('old', ''), setOf(`key-${i}`, 'v'.repeat(MIB))]
+  let stored = 0
+  for (; runScript(primary, store(stored))[1] === null; stored++) run.clock.advance(100)
+  assert.ok(stored > 30, `${stored} values`)
+  run.kill(name)
+  const replica = run.start(name)
+  run.clock.advance(15_000)
+  assert.ok(replica.node.ready().ok)
+  for (let i = 0; i < stored; i++) assert.ok(has(replica, `key-${i}`), `key-${i}`)
+  run.close()
+})
+
 test('a full replica acknowledges only what it stored, is out of sync, gets snapshots with a back-off, and catches up when memory is free', () => {
   const { run, large, small, keys, answers, applied } = overfilled()
   assert.is(answers.size, WRITES)

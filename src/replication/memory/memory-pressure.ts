@@ -22,7 +22,8 @@
  *   primaries that stay.
  */
 import { coalesced } from '../../lib/clock.ts'
-import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN } from '../../model/slot.ts'
+import { MAX_OVERDRAFT_BYTES } from '../../model/atomic-unit.ts'
+import { isAnySharded, SLOT_COUNT, SLOT_ENTRIES_PER_TURN } from '../../model/slot.ts'
 import { forEachRange, type RangeEnd } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Ring } from '../../placement/index.ts'
@@ -190,7 +191,10 @@ export class MemoryPressure {
   }
 
   get #excessBytes(): number {
-    return Math.floor(this.#context.store.capacityBytes * SNAPSHOT_EXCESS_SHARE)
+    const { capacityBytes, evictsAnyKey } = this.#context.store
+    const shareBytes = Math.floor(capacityBytes * SNAPSHOT_EXCESS_SHARE)
+    // A store has one slot. Its copies must take all that scripts have added at the primary.
+    return isAnySharded() || evictsAnyKey ? shareBytes : Math.max(shareBytes, MAX_OVERDRAFT_BYTES)
   }
 
   #round(): void {
