@@ -83,7 +83,7 @@ export class Platform {
   }
 
   /** Deletes a pod. As in Kubernetes, a second deletion can only shorten the grace period. */
-  stopping(name: string, graceMs: number = GRACE_MS): void {
+  stopping(name: string, graceMs: number = this.#pods.get(name)?.graceMs ?? GRACE_MS): void {
     const pod = this.#pods.get(name)
     if (pod !== undefined) {
       pod.stopping = true
