@@ -272,6 +272,10 @@ export class Clients {
       return
     }
     const wasAlone = isAlone(this.#cluster)
+    const lackedMemory = (): boolean =>
+      requests.some(({ fromMs }) =>
+        this.#parts.exemptions.ofConfirmation(key, { fromMs, toMs: this.#cluster.clock.now() }),
+      )
     this.#ask<number>(
       instance,
       (respond) => instance.node.cache.cluster.confirm([slot], since, 1, WAIT_MS, respond),
@@ -279,7 +283,7 @@ export class Clients {
         const what = `${instance.name} answers WAIT 1 after #${requests[0]?.n} of ${key} in slot ${slot} with ${replicas}`
         this.#parts.trace.effect(what)
         if (replicas) for (const request of requests) request.isConfirmed = request.fate === 'acknowledged'
-        else if (this.#plan.strict.flawless && !wasAlone && !isAlone(this.#cluster))
+        else if (this.#plan.strict.flawless && !wasAlone && !isAlone(this.#cluster) && !lackedMemory())
           this.#parts.verdict.broken('planned changes keep replicas', what)
         done()
       },
