@@ -211,7 +211,7 @@ test('an exception in the check of a watched key, or in a request of another mem
   const server = await startServer({ cache })
   try {
     const client = await server.client()
-    await client.ask('WATCH k\nMULTI\nSMOVE a b m\nEXEC', '+OK\r\n+OK\r\n+QUEUED\r\n-ERR')
+    await client.ask('WATCH k\nMULTI\nSMOVE a b m\nEXEC', '+OK\r\n+OK\r\n+QUEUED\r\n-INTERNAL')
     assert.equal(escaped, [])
     for (const type of [0, COMMANDS_REQUEST]) handler(Buffer.of(type), [key], fail, 0)
     assert.is(server.errors.length, 3)
