@@ -135,7 +135,7 @@ function loadParts(
   signal: AbortSignal,
 ): Promise<readonly FortioReport[]> {
   const { name, parts, host, callsPerSecond = CALLS_PER_SECOND } = target
-  const share = (whole: number) => `${whole / parts.length}`
+  const share = (whole: number) => `${Math.ceil(whole / parts.length)}`
   return Promise.all(
     parts.map(async ({ path, body }) => {
       const args = [
