@@ -101,7 +101,7 @@ const PAUSE_SHARE = 1 / 4
 const WAITING_SHARE = 1 / 2
 /** The fraction of the budget for one read from each connection. */
 const READ_SHARE = 1 / 8
-/** A connection whose input is few keys in at most this fraction of the budget is never paused. */
+/** A request with few keys is never paused while it takes at most this fraction of the budget. */
 const SMALL_INPUT_SHARE = 1 / 2048
 /**
  * A connection loses its turn if it sends less than `progressBytes` within `stalledChecks` checks,
