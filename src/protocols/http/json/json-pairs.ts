@@ -183,7 +183,7 @@ export function readKey(scanner: JsonScanner, maxKeyBytes: number): Buffer {
 function checkKeyLength(bytes: number, maxKeyBytes: number): void {
   if (bytes === 0) throw new CacheError('KEY_INVALID', 'a key in the body is empty')
   if (bytes > maxKeyBytes) {
-    throw new CacheError('KEY_INVALID', `a key of the body has ${bytes} bytes, over maxKeyBytes (${maxKeyBytes})`)
+    throw new CacheError('KEY_INVALID', `a key in the body has ${bytes} bytes, over maxKeyBytes (${maxKeyBytes})`)
   }
 }
 
