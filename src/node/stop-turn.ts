@@ -108,8 +108,8 @@ export class StopTurn {
   #podsAhead(own: Candidate): string[] {
     const { candidates, wanted, revision } = this.#snapshot
     if (!this.#isWanted(own)) return []
-    // Of two pods, an update and one other operation delete all. The revision tells that apart from
-    // an uninstall, or a deletion of all pods.
+    // With only two pods, an update and one more deletion are enough to delete both. An outdated
+    // revision tells that case apart from an uninstall, or from a deliberate deletion of all pods.
     const isUpdated = wanted.length === 2 && revision !== undefined && own.revision !== revision
     if (this.#areAllDeleted() && !isUpdated) return []
     const ordinal = wanted.indexOf(own.name as string)

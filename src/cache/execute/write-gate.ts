@@ -40,7 +40,7 @@ export interface Write {
 export type Delay = 'memory' | 'replica' | 'disk'
 
 export interface Waiter {
-  /** When the wait for a replica fails, by `Clock.now`. */
+  /** When the wait for a replica or the disk fails, by `Clock.now`. That for memory never does. */
   readonly deadlineMs: number
   /** True if the wait for the disk may last beyond the deadline. */
   readonly isPatient: boolean

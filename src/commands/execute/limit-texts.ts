@@ -4,7 +4,7 @@
  * supported. Until then, do not reword the texts of limits, including those of `model/errors.ts`.
  *
  * The sender does not know the version of the receiver. So `OVERLIMIT text` travels as
- * `ERR text [OVERLIMIT]`, which 0.5.0, this version and `isLimitError` all take for a limit.
+ * `ERR text [OVERLIMIT]`. Version 0.5.0 goes by the text, and later versions by the code.
  */
 import { ERRORS, LIMIT_CODES } from '../../model/errors.ts'
 import { codeOf } from '../reply-error.ts'
