@@ -24,7 +24,7 @@ export async function withRetries<Result>(step: () => Promise<Result>): Promise<
  */
 function mayPass(error: unknown): boolean {
   if (error instanceof NoReplicasError || (error instanceof ServerError && error.transient)) return true
-  // A primary with a failing volume refuses writes until a replica has taken over.
-  if (error instanceof ServerError && error.replyCode === 'MISCONF') return true
+  // A primary refuses writes while its volume fails, and large ones while a replica lags behind.
+  if (error instanceof ServerError && ['MISCONF', 'BACKLOGFULL'].includes(error.replyCode)) return true
   return error instanceof JackdawError && error.touched !== 'no'
 }

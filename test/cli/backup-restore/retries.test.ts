@@ -5,12 +5,13 @@ import { withRetries } from '../../../src/cli/backup-restore/retries.ts'
 
 const test = suite('cli: retries')
 
-test('a step outlasts the transfer from a primary with a failing volume', async () => {
-  let attempts = 0
+test('a step outlasts a failing volume and a lagging replica', async () => {
+  const replies = ['MISCONF The volume of the primary is full or failing', 'BACKLOGFULL The value does not fit']
   await withRetries(async () => {
-    if (++attempts === 1) throw new ServerError('MISCONF The volume of the primary is full or failing')
+    const reply = replies.shift()
+    if (reply !== undefined) throw new ServerError(reply)
   })
-  assert.is(attempts, 2)
+  assert.equal(replies, [])
 })
 
 test.run()
