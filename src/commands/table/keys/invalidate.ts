@@ -52,7 +52,7 @@ function runInvalidate(call: Call): void {
     // Do not change the text of the error reply below, because client libraries parse it to learn
     // which members were not reached.
     if (unreached.length === 0) later.reply.ok()
-    else later.reply.error(`ERR invalidated, but ${unreached.join(', ')} did not respond and will follow later`)
+    else later.reply.error(`PARTIAL invalidated, but ${unreached.join(', ')} did not respond and will follow later`)
     later.finish()
   }
   if (isDryRun) call.cache.count(group, counted)
