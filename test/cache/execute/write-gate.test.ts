@@ -184,6 +184,28 @@ for (const [name, write] of Object.entries(ENTRIES))
     assert.is(scene.member('a').written.length, name.endsWith('command') ? 1 : 2)
   })
 
+for (const [name, write] of Object.entries(ENTRIES))
+  test(`${name} waits for the disk beyond its timeout only if its client is at the primary`, () => {
+    const scene = new Scene('the disk')
+    scene.send(write)
+    scene.clock.advance(2 * TIMEOUT_MS)
+    scene.end()
+    scene.clock.advance(100)
+    const isRemote = /forwarded|another member/.test(name)
+    assert.equal([scene.written.length === 0, scene.results], [isRemote, [isRemote ? 'TRY_AGAIN' : 'OK']])
+  })
+
+test('the wait for the disk does not use up the time in which a write can reach a new primary', () => {
+  const scene = new Scene('the disk')
+  scene.send(command('b'))
+  scene.clock.advance(2 * TIMEOUT_MS)
+  scene.owners.fill('a')
+  scene.settle()
+  scene.end()
+  scene.clock.advance(100)
+  assert.equal([scene.member('a').written.length, scene.results], [1, ['OK']])
+})
+
 test('when the disk has caught up, writes begin in their order, with or without locks', () => {
   const scene = new Scene('the disk')
   for (const write of [command('b', '1'), transaction('a', ['2', '3']), command('b', '4')]) {
