@@ -5,7 +5,6 @@ import * as assert from 'uvu/assert'
 import { CALL_BYTES } from '../../../src/protocols/grpc/call-memory.ts'
 import { clientMemory, withTimersOf } from '../../support/client-memory.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { until } from '../../support/until.ts'
 import { CACHE, withServer } from './running.ts'
 
 const test = suite('gRPC call limit')
@@ -24,19 +23,21 @@ async function limitOf(session: ClientHttp2Session): Promise<number | undefined>
 
 test('above the limit, a connection gets its share and its streams, until the load has ended', () => {
   const clock = new FakeClock()
-  const options = { clock: withTimersOf(clock), clientMemory: clientMemory({ executionBytes: 16 * CALL_BYTES }) }
+  const options = { clock: withTimersOf(clock), clientMemory: clientMemory({ executionBytes: 18 * CALL_BYTES }) }
   return withServer(options, async ({ port }) => {
     const [first, second] = [connect(`http://127.0.0.1:${port}`), connect(`http://127.0.0.1:${port}`)]
     try {
       await Promise.all([once(first, 'remoteSettings'), once(second, 'remoteSettings')])
-      const calls = begin(first, 'Get', 7)
+      const calls = begin(first, 'Get', 8)
       assert.is(await limitOf(first), 100)
       begin(second, 'Watch', 1)
       assert.is(await limitOf(second), 100)
       const burst = begin(second, 'Get', 50)
-      await until(() => burst.filter(({ closed }) => closed).length === 46, 'the refusals')
+      // Half of 9 calls, rounded up so that no share is 0, and the stream.
+      assert.is(await limitOf(second), 6)
       clock.advance(10_000)
-      assert.is(await limitOf(second), 5)
+      assert.is(await limitOf(second), 6)
+      assert.is(burst.filter(({ closed }) => !closed).length, 5)
       for (const call of [...calls, ...burst]) call.destroy()
       await Promise.all([limitOf(first), limitOf(second)])
       clock.advance(4000)
