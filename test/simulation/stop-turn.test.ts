@@ -157,6 +157,19 @@ test('a pod that holds nothing does not wait', () => {
   run.close()
 })
 
+test('a pod that has copies, but is not yet a primary, waits', () => {
+  const run = scene(3)
+  run.stopInOrder('jackdaw-0')
+  run.stopInOrder('jackdaw-2')
+  const { node } = run.start('jackdaw-2')
+  // The transfer of a slot then takes longer than the news of the deletion.
+  Object.assign(run.network.options, { minDelayMs: 100, maxDelayMs: 100 })
+  run.runUntil(() => node.stats().replication.inSyncSlots > 0, LONG_MS, 'the first copy', 1)
+  remove(run, 2)
+  assert.equal([node.stats().replication.primarySlots, leaving(run)], [0, []])
+  run.close()
+})
+
 test('no pod waits in a plain update', () => {
   const [run, set] = statefulSet(3)
   set.update('second')
