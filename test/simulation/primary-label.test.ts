@@ -48,6 +48,13 @@ scenario('a deleted pod that becomes the primary while it waits for its turn joi
   assert.ok(run.platform.primaryPods().includes(primary()))
 })
 
+scenario('the successor of a deleted primary does not remove the label of that pod', (run, primary) => {
+  const deleted = primary()
+  run.platform.stopping(deleted)
+  run.clock.advance(4500)
+  assert.equal(run.platform.primaryPods().sort(), [deleted, primary()].sort())
+})
+
 scenario('a killed primary is replaced in the Service, and does not return to it', (run, primary) => {
   const killed = run.instance(primary())
   run.kill(killed.name, true)
