@@ -72,8 +72,8 @@ export class NoReplicasError extends ServerError {
 }
 
 /**
- * The write was stored, but the replicas did not acknowledge it in time. It may be lost if its
- * primary crashes.
+ * The write was stored, but the replicas or the disk did not acknowledge it in time. It may be lost
+ * if its primary crashes.
  */
 export class NotConfirmedError extends ServerError {
   constructor(text: string) {

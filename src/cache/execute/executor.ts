@@ -237,7 +237,7 @@ function noReplicas(): CacheError {
 }
 
 export function notConfirmed(): CacheError {
-  return new CacheError('NOT_CONFIRMED', 'written, but the replicas did not acknowledge it in time')
+  return new CacheError('NOT_CONFIRMED', 'written, but the replicas or the disk did not acknowledge it in time')
 }
 
 function leadershipNotConfirmed(): CacheError {

@@ -12,7 +12,7 @@ import { type Running, serversOf, withCluster } from './harness.ts'
 const test = suite('protocols/resp/acknowledgement')
 
 const NO_REPLICAS = '-NOREPLICAS Not enough good replicas to write.\r\n'
-const NOT_CONFIRMED = '-NOTCONFIRMED written, but the replicas did not acknowledge it in time\r\n'
+const NOT_CONFIRMED = '-NOTCONFIRMED written, but the replicas or the disk did not acknowledge it in time\r\n'
 
 const open = serversOf(test)
 
