@@ -2,6 +2,9 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { UNSHARDED_SLOT } from '../../src/model/slot.ts'
+import type { FakeDisk } from '../persistence/fake-disk.ts'
+import type { Disks } from '../support/disks.ts'
 import { rounds } from '../support/rounds.ts'
 import { StoreScene } from '../support/store-scene.ts'
 
@@ -79,6 +82,27 @@ test('writes wait for a sync neither in a store of one pod, nor after its scale-
   count.waits = 0
   assert.ok(scene.acknowledgedIn(2000) > 0)
   assert.is(count.waits, 0)
+  scene.close()
+})
+
+test('WAIT counts a partial copy only when the primary has synced the write', () => {
+  const scene = filled(1)
+  beginCopies(scene)
+  const { clock, node } = scene.instance(A)
+  const disk = (scene.watcher as Disks).volumes.get(A) as FakeDisk
+  disk.fault = (_, call) => (call.startsWith('sync') ? 400 : 0)
+  const sinceMs = clock.now()
+  scene.setAll(scene.instance(A), ['job'], 'kept')
+  const counts: number[] = []
+  for (const timeoutMs of [300, 5000])
+    node.cache.cluster.confirm([UNSHARDED_SLOT], sinceMs, 1, timeoutMs, (count) => counts.push(count))
+  scene.runUntil(() => counts.length === 2, 10_000, 'WAIT to end', 1)
+  assert.equal(counts.map(Boolean), [false, true])
+  assert.not([B, C].some((name) => scene.instance(name).node.internals.replication.isInSync(UNSHARDED_SLOT)))
+  scene.kill(A)
+  scene.start(A)
+  scene.assertWorks()
+  assert.equal(scene.read(scene.primary, ['job']), ['kept'])
   scene.close()
 })
 

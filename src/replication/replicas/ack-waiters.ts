@@ -40,7 +40,10 @@ interface Stream extends Pick<ReplicationSender, 'writtenSequence' | 'isLeaving'
   readonly state: ReplicaState
 }
 
-type Sets = Pick<InSyncSets, 'confirms' | 'confirmsAlone' | 'isOnlyPod' | 'listeners' | 'reviewSoon' | 'whenDurable'>
+type Sets = Pick<
+  InSyncSets,
+  'confirms' | 'confirmsAlone' | 'isOnlyPod' | 'listeners' | 'needsSync' | 'reviewSoon' | 'whenDurable'
+>
 
 export class AckWaiters {
   readonly #clock: Clock
@@ -193,12 +196,26 @@ export class AckWaiters {
     const beganMs = this.#clock.now()
     let timer: Timer | null = null
     let over = false
+    let sync: 'due' | 'begun' | 'done' = 'due'
+    // As for `ack=replica`, a partial copy counts in a store only once this volume has the writes.
+    const isDurable = (leftMs: number): boolean => {
+      const slot = slots.find((one) => this.#sets.needsSync(one))
+      if (slot !== undefined && sync === 'due') {
+        sync = 'begun'
+        this.#sets.whenDurable(slot, Math.max(0, leftMs), (isSynced) => {
+          sync = isSynced ? 'done' : 'due'
+          if (isSynced) this.#clock.soon(look)
+        })
+      }
+      return slot === undefined || sync === 'done'
+    }
     const look = (): void => {
       if (over) return
       timer?.cancel()
       const nowMs = this.#clock.now()
-      const spansMs = slots.every((slot) => this.#table.isPrimary(slot)) ? this.#spans(slots, behind, nowMs) : null
       const leftMs = beganMs + timeoutMs - nowMs
+      let spansMs = slots.every((slot) => this.#table.isPrimary(slot)) ? this.#spans(slots, behind, nowMs) : null
+      if (spansMs !== null && spansMs.length > 0 && !isDurable(leftMs)) spansMs = []
       const isReached = wanted === 0 || (spansMs?.[wanted - 1] ?? -1) >= ageMs + (nowMs - beganMs)
       if (spansMs !== null && slots.length > 0 && !isReached && leftMs > 0) {
         timer = this.#clock.after(Math.min(TICK_MS, leftMs), look)

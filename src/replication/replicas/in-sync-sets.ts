@@ -103,15 +103,17 @@ export class InSyncSets {
     return this.#proposals(slot).every((proposal) => mayConfirm(proposal, replicas))
   }
 
-  /**
-   * Calls `done` once a write that `confirms` allows would survive a crash of this member. That
-   * takes a sync of its volume if the slot's set, or a proposed one, lists no replica.
-   */
-  whenDurable(slot: number, timeoutMs: number, done: (isDurable: boolean) => void): void {
-    const { partition, store } = this.#context
+  /** Whether this is a store, and the slot's set, or a proposed one, lists no replica. */
+  needsSync(slot: number): boolean {
+    if (this.#context.partition === 'serve') return false
     const set = this.of(slot)
-    const needsSync = partition === 'refuse' && (set === null || mustSync(set) || this.#proposals(slot).some(mustSync))
-    if (needsSync && store.log !== null) store.log.whenSynced(timeoutMs, done)
+    return set === null || mustSync(set) || this.#proposals(slot).some(mustSync)
+  }
+
+  /** Calls `done` once a write that `confirms` allows would survive a crash of this member. */
+  whenDurable(slot: number, timeoutMs: number, done: (isDurable: boolean) => void): void {
+    const { log } = this.#context.store
+    if (log !== null && this.needsSync(slot)) log.whenSynced(timeoutMs, done)
     else done(true)
   }
 
