@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { serverErrorOf } from '../../packages/client/src/errors.ts'
-import { CacheError, ERRORS, type ErrorCode, publicCode } from '../../src/model/errors.ts'
+import { CacheError, ERRORS, type ErrorCode, failureOf, publicCode } from '../../src/model/errors.ts'
 import { OVERLOADED } from '../../src/requests/work-limit.ts'
 
 const test = suite('errors')
@@ -18,6 +18,12 @@ test('every error has a status for each protocol and a meaning', () => {
     assert.ok(Number.isInteger(grpc) && grpc > 0 && grpc <= 16, code)
     assert.match(meaning, /^[A-Z].*\.$/, code)
   }
+})
+
+test('the error of a full collection names its size only if that is known', () => {
+  const { meaning } = ERRORS.COLLECTION_TOO_LARGE
+  assert.is(failureOf('COLLECTION_TOO_LARGE', 48 * 2 ** 20).message, `The key has 48.0 MiB. ${meaning}`)
+  assert.is(failureOf('COLLECTION_TOO_LARGE', 0).message, meaning)
 })
 
 test('client errors have changed nothing, and only server errors may have', () => {
