@@ -11,7 +11,7 @@ const NEVER = Number.NEGATIVE_INFINITY
 /** The first key is written at 1 ms, the second at 2 ms, and so on. */
 function writesOf(keys: readonly string[]): RecentWrites {
   const writes = new RecentWrites()
-  for (const [i, key] of keys.entries()) writes.add(Buffer.from(`<${key}>`), 1, key.length + 1, i + 1)
+  for (const [i, key] of keys.entries()) writes.add(Buffer.from(`${'<'.repeat(99)}${key}>`), 99, key.length + 99, i + 1)
   return writes
 }
 

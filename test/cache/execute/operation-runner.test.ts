@@ -292,4 +292,40 @@ test('a write that finds no key or no item counts as a write, and a read or a re
   }
 })
 
+test('a unit that may need memory is refused if this member or a replica is far over its limit', () => {
+  for (const [isOverdrawn, hasReplicaOverLimit, stores, expected] of [
+    [false, false, true, null],
+    [true, false, true, 'OUT_OF_MEMORY'],
+    [false, true, true, 'OUT_OF_MEMORY'],
+    [true, true, false, null],
+  ] as const) {
+    const { member, operations } = setting()
+    Object.defineProperty(Object.assign(member, { hasReplicaOverLimit }).store, 'isOverdrawn', { value: isOverdrawn })
+    const run = () => [getOf('k'), deleteOf('k')].map((operation) => operations.runInUnit(operation).error)
+    assert.equal(operations.asUnit(stores, run), [null, expected])
+  }
+})
+
+test('if this member or a replica is full, the first write of a unit decides for all by its command', () => {
+  const OOM = 'OUT_OF_MEMORY'
+  for (const [hasSpace, copiesHaveSpace, first, expected] of [
+    [true, true, 'refuse', null],
+    [false, true, 'refuse', OOM],
+    [true, false, 'refuse', OOM],
+    [false, false, 'admit', null],
+    [false, false, 'try', OOM],
+  ] as const) {
+    const { member, operations } = setting()
+    member.store.hasSpace = () => hasSpace
+    member.copiesHaveSpace = () => copiesHaveSpace
+    const list = [
+      getOf('k', { ifFull: 'refuse' }),
+      deleteOf('k', { ifFull: first }),
+      deleteOf('k', { ifFull: 'refuse' }),
+    ]
+    const run = () => list.map((operation) => operations.runInUnit(operation).error)
+    assert.equal(operations.asUnit(true, run), [null, first === 'try' ? null : expected, expected])
+  }
+})
+
 test.run()

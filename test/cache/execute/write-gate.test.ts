@@ -4,14 +4,22 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Execute } from '../../../src/cache/cache.ts'
 import type { ClusterCache } from '../../../src/cache/cluster-cache.ts'
+import { type Waiter, type Write, WriteGate, writeOf, writeOfFunction } from '../../../src/cache/execute/write-gate.ts'
+import { SlotLocks } from '../../../src/cache/locks/slot-locks.ts'
 import { AckMode, IS_OPERATION, Op, type Operation, OperationBatch } from '../../../src/cache/operation.ts'
-import { LOCK_MS } from '../../../src/cache/options.ts'
+import { DISK_CHECK_MS, LOCK_MS, MAX_QUEUED, MAX_QUEUED_BYTES, REPLICA_CHECK_MS } from '../../../src/cache/options.ts'
+import type { RequestRouter } from '../../../src/cache/remote/request-router.ts'
 import { CallKind } from '../../../src/generated/peer.ts'
+import { Delta } from '../../../src/model/delta.ts'
+import { Entry } from '../../../src/model/entry.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import type { StoreLog } from '../../../src/model/store-log.ts'
 import { MAKE_SPACE_BYTES } from '../../../src/store/index.ts'
-import { ask, getOf, operationOf } from '../../support/operations.ts'
+import { BusyClock } from '../../support/busy-clock.ts'
+import { FakeClock } from '../../support/fake-clock.ts'
+import { ask, deleteOf, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { CacheCluster, TIMEOUT_MS } from '../cache-cluster.ts'
+import { FakeMember, FakeNetwork } from '../fakes.ts'
 
 const test = suite('write gate')
 
@@ -195,6 +203,15 @@ for (const [name, write] of Object.entries(ENTRIES))
     assert.equal([scene.written.length === 0, scene.results], [isRemote, [isRemote ? 'TRY_AGAIN' : 'OK']])
   })
 
+test('a transaction that needs a replica is refused if one of the slots of a primary has none', () => {
+  const scene = new Scene('a new replica')
+  scene.end()
+  scene.primary.canAcknowledge = (slot) => slot === slotOf(Buffer.from('k'))
+  scene.send(transaction('a', TWO_SLOTS))
+  scene.clock.advance(100)
+  assert.equal([scene.written, scene.results], [[], ['NO_REPLICAS']])
+})
+
 test('the wait for the disk does not use up the time in which a write can reach a new primary', () => {
   const scene = new Scene('the disk')
   scene.send(command('b'))
@@ -240,5 +257,179 @@ for (const delay of ['the disk', 'memory', 'a new replica'] as const)
     assert.equal([scene.written, scene.results, primary.hasLockedSlots], [TWO_SLOTS, ['OK'], false])
     assert.is(scene.network.log.length, 2, 'the locks have not expired')
   })
+
+/** A gate without a cache. Its disk is in the state `admission`. */
+function gateScene(admission: StoreLog['admission'] = 'accept', clock: FakeClock = new FakeClock()) {
+  const member = new FakeMember('a', new FakeNetwork(clock))
+  const log = { admission }
+  member.store.log = log as StoreLog
+  const gate = new WriteGate(member.context())
+  const events: string[] = []
+  const wait = (changes: Partial<Write> = {}, deadlineMs: number = TIMEOUT_MS): Write => {
+    const write = { slots: [7], bytes: 1, ack: AckMode.Local, changedKeys: () => [], ...changes }
+    const resume = () => events.push(gate.delayOf(write) ?? 'begin')
+    const delay = gate.delayOf(write)
+    assert.ok(delay)
+    gate.wait(write, delay, { deadlineMs, isPatient: false, resume, fail: ({ code }) => events.push(code) })
+    return write
+  }
+  return { clock, member, log, gate, events, wait }
+}
+
+test('a list has the bytes of all its operations, and needs the old values only of changes in place', () => {
+  const write = writeOf([getOf('a'), setOf('b', 'v'), deleteOf('c'), operationOf(Op.Append, 'd', 'v')], [1])
+  assert.equal([write?.bytes, write?.changedKeys().map(String)], [6, ['d']])
+  assert.is(writeOf([getOf('a')], [1]), null)
+  assert.is(writeOfFunction({ keys: [], ack: AckMode.All, isReadOnly: true }, [1], 1), null)
+})
+
+test('a new replica is asked only about the slots that need it, and a script may change other keys', () => {
+  const { member, gate } = gateScene()
+  const asked: string[] = []
+  member.needsNewCopy = (slot) => slot === 2
+  member.newCopiesTake = (...args) => asked.push(args.join(' ')) === 0
+  const script = (slots: number[], ack: AckMode) => writeOfFunction({ keys: [Buffer.from('s')], ack }, slots, 1)
+  const list = writeOf([operationOf(Op.Append, 'k', 'v', { ack: AckMode.Replica })], [1, 2])
+  const writes = [list, script([1, 2], AckMode.All), script([1], AckMode.All), script([2], AckMode.Local)]
+  const delays = writes.map((write) => gate.delayOf(write))
+  assert.equal(delays, ['replica', 'replica', null, null])
+  assert.equal(asked, ['2 k false', '2 s true'])
+  assert.equal([gate.isOpen(2, 1, AckMode.Local), gate.isOpen(2, 1, AckMode.Replica)], [true, false])
+})
+
+test('a large write waits once, for its bytes in the replicas of its first slot', () => {
+  const { clock, member, gate, events, wait } = gateScene()
+  const asked: number[] = []
+  Object.assign(member, { makeSpaceInCopies: (slot: number, bytes: number) => asked.push(slot, bytes) > 2 })
+  const isOpen = (bytes: number): boolean => gate.isOpen(7, bytes, AckMode.Local)
+  assert.equal([MAKE_SPACE_BYTES - 1, MAKE_SPACE_BYTES].map(isOpen), [true, false])
+  wait({ slots: [7, 8], bytes: MAKE_SPACE_BYTES })
+  clock.advance(1)
+  assert.equal([events, asked], [['begin'], [7, MAKE_SPACE_BYTES, 7, MAKE_SPACE_BYTES]])
+})
+
+test('a failing disk admits reads and no writes, and a member without a disk is open', () => {
+  const { member, gate } = gateScene('refuse')
+  assert.equal([gate.admits(getOf('k'), 7), gate.admits(setOf('k', 'v'), 7)], [true, false])
+  member.store.log = null
+  assert.ok(gate.isOpen(7, 1, AckMode.Local))
+})
+
+test('a write passes the queue of the disk only during its turn', () => {
+  const { clock, log, gate, events, wait } = gateScene('wait')
+  const [, last] = [wait(), wait()]
+  log.admission = 'accept'
+  assert.equal([gate.isOpen(7, 1, AckMode.Local), gate.delayOf(last)], [false, 'disk'])
+  clock.advance(DISK_CHECK_MS)
+  assert.ok(gate.isOpen(7, 1, AckMode.Local))
+  log.admission = 'wait'
+  assert.equal([events, gate.delayOf(last)], [['begin', 'begin'], 'disk'])
+})
+
+test('writes leave the queue of the disk in time slices', () => {
+  const clock = new BusyClock()
+  const { log, events, wait } = gateScene('wait', clock)
+  for (let i = 0; i < 3; i++) wait()
+  log.admission = 'accept'
+  const begunAfter = (ms: number, lookMs: number): number => {
+    Object.assign(clock, { lookMs }).advance(ms)
+    return events.length
+  }
+  assert.equal([begunAfter(DISK_CHECK_MS, 100), begunAfter(1, 0)], [1, 3])
+})
+
+test('the queue of the disk is bounded in writes and bytes, and an expired write makes room', () => {
+  for (const sizes of [Array(MAX_QUEUED).fill(0), [MAX_QUEUED_BYTES, 1]]) {
+    const { clock, member, events, wait } = gateScene('wait')
+    member.store.makeSpace = () => true
+    for (const bytes of sizes) wait({ bytes }, DISK_CHECK_MS)
+    wait()
+    assert.equal(events.splice(0), ['BUSY'])
+    clock.advance(DISK_CHECK_MS)
+    wait()
+    clock.advance(DISK_CHECK_MS)
+    assert.equal(events, Array(sizes.length).fill('TRY_AGAIN'))
+  }
+})
+
+test('the waits for the disk and for a replica fail at their deadline, or when the gate closes', () => {
+  for (const closes of [false, true]) {
+    const { clock, member, gate, events, wait } = gateScene('wait')
+    Object.assign(member, { needsNewCopy: () => true, newCopiesTake: () => false })
+    for (const ack of [AckMode.Local, AckMode.All]) wait({ ack }, closes ? TIMEOUT_MS : REPLICA_CHECK_MS)
+    if (closes) gate.close()
+    clock.advance(REPLICA_CHECK_MS)
+    assert.equal(events, ['TRY_AGAIN', 'TRY_AGAIN'])
+  }
+})
+
+/** The locks of a member whose gate delays all writes until `end`. `t` has locked the key `k`. */
+function lockScene() {
+  const clock = new FakeClock()
+  clock.advance(1000)
+  const member = new FakeMember('a', new FakeNetwork(clock))
+  const waiting: [Write, Waiter][] = []
+  const sizes: number[] = []
+  let delays = false
+  const gate = {
+    delayOf: (write: Write | null) => (delays && write !== null && sizes.push(write.bytes) ? 'replica' : null),
+    wait: (write: Write, _: string, waiter: Waiter) => waiting.push([write, waiter]),
+  }
+  const router = { admission: (slot: number) => member.admission(slot), retryQueued() {} }
+  const locks = new SlotLocks(member.context(), router as RequestRouter, gate as unknown as WriteGate)
+  const lock = (id: string, key: string): void =>
+    locks.lock({ id, waitMs: 1000, ack: AckMode.Local, keys: [Buffer.from(key)] }, () => {})
+  const commit = (id: string, ...writes: [key: string, valueBytes: number, delta?: Delta][]): void => {
+    const list = writes.map(([key, valueBytes, delta = null]) => {
+      const entry = new Entry().setKey(Buffer.from(key)).setValue(Buffer.alloc(valueBytes)).setVersion(1, 0, 'a')
+      return { entry, event: 0, origin: '', delta }
+    })
+    locks.unlock({ id, ack: AckMode.Replica, ackMs: 100, idleKeys: [], writes: list }, () => {})
+  }
+  const end = (): void => {
+    delays = false
+    for (const [, waiter] of waiting.splice(0)) waiter.resume()
+  }
+  lock('t', 'k')
+  delays = true
+  return { clock, member, waiting, sizes, lock, commit, end }
+}
+
+test('a lock request waits in the gate once, and a commit only if it has its lock and writes', () => {
+  const { clock, member, waiting, lock, commit } = lockScene()
+  lock('u', 'other')
+  commit('unknown', ['k', 1])
+  commit('t')
+  clock.advance(100)
+  assert.equal([waiting.length, member.hasLockedSlots], [1, false])
+})
+
+test('a commit waits with the size of its largest write, and with the keys of its deltas', () => {
+  const { waiting, sizes, commit } = lockScene()
+  const delta = new Delta().set({ ms: 1, counter: 0, writer: 'a' }, Buffer.alloc(1000), 100, 400)
+  commit('t', ['{k}1', 200, delta], ['{k}2', 400])
+  const [[write]] = waiting as [[Write, Waiter]]
+  assert.equal([sizes, write.bytes, write.changedKeys().map(String)], [[504], 504, ['{k}1']])
+})
+
+test('the wait of a commit counts against the time for its acknowledgement', () => {
+  const leftMs = [30, 200].map((waitMs) => {
+    const { clock, member, commit, end } = lockScene()
+    commit('t', ['k', 1])
+    clock.advance(waitMs)
+    end()
+    return member.awaited[0]?.timeoutMs
+  })
+  assert.equal(leftMs, [70, 0])
+})
+
+test('the lock of a commit that has waited still expires, if its member cannot write', () => {
+  const { clock, member, commit, end } = lockScene()
+  commit('t', ['k', 1])
+  Object.assign(member, { refusesWrites: true, hasUnconfirmedSlots: true })
+  end()
+  clock.advance(LOCK_MS)
+  assert.equal([member.hasLockedSlots, member.written], [false, []])
+})
 
 test.run()
