@@ -24,7 +24,30 @@ test('a limit travels with the text that 0.5.0 knows, and arrives with its code'
 })
 
 test('a limit from a member of 0.5.0 gets a code', () => {
-  for (const [, text] of LIMITS) assert.equal(fromPeer(replyOf(`ERR ${text}`)), replyOf(`OVERLIMIT ${text}`))
+  for (const text of [
+    ...LIMITS.map(([, text]) => `${text} script: abc`),
+    'The key has 1.5 MiB',
+    'the time to live is above 0 and at most 10 years',
+    'channel is too long',
+    'KEYS answers at most 10 keys',
+    'Bad data format',
+    'The script ran for too long',
+    'it is too large for one message',
+    'the entries of the transaction are over the limit',
+    'value is out of range, value must between -1000000 and 1000000',
+    'string exceeds maximum allowed size (proto-max-bulk-len) script: abc',
+    'SWAPDB is not supported',
+    'BY and GET options of SORT denied',
+    'SCAN waits for other members',
+  ])
+    assert.equal(fromPeer(replyOf(`ERR ${text}`)), replyOf(`OVERLIMIT ${text}`))
+})
+
+test('other errors keep their text in both directions, even if they quote a limit', () => {
+  for (const text of [ERRORS.KEY_NOT_FOUND.meaning, `my ERR ${ERRORS.BACKLOG_FULL.meaning}`]) {
+    const reply = replyOf(`ERR ${text}`)
+    assert.equal([toPeer(reply), fromPeer(reply)], [reply, reply])
+  }
 })
 
 test('other replies arrive unchanged, even if they sound like a limit', () => {
@@ -37,11 +60,13 @@ test('other replies arrive unchanged, even if they sound like a limit', () => {
     assert.is(String(fromPeer(toPeer(Buffer.from(reply)))), reply)
 })
 
-test('the keys that a script has read stay in front of its error', () => {
+test('the keys that a script has read stay in front of its reply', () => {
   const read = new ReadKeys()
   read.remember('key')
   const { keys, reply } = splitReadKeys(toPeer(read.prependTo(replyOf('OVERLIMIT text'))))
   assert.equal([keys, reply], [['key'], replyOf('ERR text [OVERLIMIT]')])
+  for (const result of [Buffer.from('+OK\r\n'), replyOf('ERR text')].map((other) => read.prependTo(other)))
+    assert.equal(toPeer(result), result)
 })
 
 test.run()

@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { argumentsOf } from '../../../src/commands/arguments.ts'
 import type { MultiQueue } from '../../../src/commands/execute/multi-queue.ts'
-import { workOf } from '../../../src/commands/execute/work-of.ts'
+import { workOf, workOfBatch } from '../../../src/commands/execute/work-of.ts'
 import { COMMANDS } from '../../../src/commands/table/command-list.ts'
 import { CommandTable } from '../../../src/commands/table/command-table.ts'
 import { KEY_BYTES } from '../../../src/requests/work-limit.ts'
@@ -26,6 +26,7 @@ test('a command counts for its keys, and a handshake for less than one', () => {
     ['LCS a b LEN', 2],
     ['MGET a b c', 3],
     ['MSET a 1 b 2', 2],
+    ['MSET a 1 b', 2],
     ['PUBLISH channel text', 1],
     ['PING', LIGHT],
     ['HELLO 3', LIGHT],
@@ -45,12 +46,16 @@ test('a command that asks all members counts for 64 keys', () => {
 })
 
 test('a script counts for its keys or an eighth of its arguments, and at least for one key', () => {
-  assert.equal([work('EVAL s 0'), work('EVAL s 3 a b c'), work(`EVAL s 0${' a'.repeat(77)}`)], [1, 3, 10])
+  assert.equal([work('EVAL s 0'), work('EVAL s 3 a b c'), work(`EVAL s 0${' a'.repeat(84)}`)], [1, 3, 10])
 })
 
 test('a transaction counts at EXEC, by the memory that it needs', () => {
-  const queue = { executionBytes: 7 * KEY_BYTES }
+  const queue = { executionBytes: 8 * KEY_BYTES - 1 }
   assert.equal([work('MGET a b', queue), work('EXEC', queue), work('EXEC')], [LIGHT, 7, LIGHT])
+})
+
+test('a batch counts for its first command, and for a sixteenth of the others', () => {
+  assert.equal([1, 2, 17, 18].map(workOfBatch), [1, 2, 2, 3])
 })
 
 test.run()
