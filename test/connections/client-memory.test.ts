@@ -4,6 +4,7 @@ import { connect, type Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type ClientAccount, ClientMemory, type MemoryClient } from '../../src/connections/client-memory.ts'
+import { READ_BYTES } from '../../src/connections/shared-read-buffer.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { GrpcServer } from '../../src/protocols/grpc/index.ts'
@@ -141,12 +142,45 @@ test('a request with many keys takes turns, however small it is', () => {
   e.hasManyKeys = true
   e.send(1000)
   assert.is(held(), 'cde')
+  e.account.update(0, 0)
+  assert.is(held(), 'cd')
 })
 
 test('only as many connections are read again as there is memory for', () => {
   const { a, held } = crowd()
   a.account.update(8 * MIB - 1000, 0)
   assert.is(held(), 'd')
+})
+
+test('input is limited to a quarter of the memory that waiting requests and state leave', () => {
+  const memory = clientMemory({ totalBytes: 40 * MIB }, new FakeClock())
+  assert.equal(memory.work.limits, { executionBytes: 40 * MIB, waitingBytes: 20 * MIB })
+  const [a, b, c] = ['a', 'b', 'c'].map((name) => new FakeClient(name, memory, []))
+  memory.work.newTicket({ gone: false, requestBytes: 4 * MIB, delayMs: 0 }).wait(2, () => {})
+  a?.account.update(4 * MIB, 0, 8 * MIB)
+  b?.send(7 * MIB)
+  assert.is(memory.readBytes(true), READ_BYTES)
+  // `c` gets the turn, so its input does not count.
+  c?.send(MIB)
+  assert.is(memory.readBytes(true), READ_BYTES)
+  b?.send(1)
+  a?.account.update(4 * MIB, 1, 8 * MIB)
+  assert.equal([a?.held, b?.held, c?.held, memory.readBytes(true)], [false, true, false, (5 * MIB) / 3])
+})
+
+test('the connection that has the turn is spared, unless it uses more than a quarter of the budget', () => {
+  for (const [bytes, name] of [
+    [25, 'other'],
+    [26, 'turn'],
+  ] as const) {
+    const memory = clientMemory({ totalBytes: 100 }, new FakeClock())
+    const evicted: string[] = []
+    const [other, turn] = ['other', 'turn'].map((name) => new FakeClient(name, memory, evicted))
+    other?.send(20)
+    turn?.send(bytes)
+    for (let i = 0; i < 3; i++) new FakeClient('later', memory, evicted).send(20)
+    assert.equal(evicted, [name])
+  }
 })
 
 test('a slow upload keeps its turn for at most ten seconds', () => {

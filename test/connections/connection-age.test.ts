@@ -137,11 +137,21 @@ test('grpc: a connection stays while it has a stream', () =>
     assert.is(await connectionsAfterCalls(), 2)
   }))
 
+test('grpc: a call that may wait for a lease does not end its connection', () =>
+  withGrpc(async ({ clock, client, server }) => {
+    clock.advance(AGE_MS)
+    for (let i = 0; i < 2; i++) await client.call('GetLease', { key, lease_ms: 1000 })
+    assert.is(server.stats().connectionsTotal, 1)
+  }))
+
 test('grpc: the connection of a proxy stays', () =>
   withGrpc(async ({ clock, client, connectionsAfterCalls }) => {
-    client.metadata.set('x-forwarded-for', '10.0.0.1')
     clock.advance(AGE_MS)
-    assert.is(await connectionsAfterCalls(), 1)
+    for (const header of ['x-forwarded-for', 'x-forwarded-proto']) {
+      client.metadata.set(header, 'any')
+      assert.is(await connectionsAfterCalls(), 1)
+      client.metadata.remove(header)
+    }
   }))
 
 test('grpc: a request that is too large to be repeated restarts the age', () =>

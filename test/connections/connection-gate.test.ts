@@ -1,11 +1,12 @@
-/** Which connections are admitted, and how requests give way to a burst of them. */
+/** Which connections are admitted, and when their input is read and executed. */
 import { Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ConnectionGate } from '../../src/connections/connection-gate.ts'
-import { EVENT_READER } from '../../src/connections/shared-read-buffer.ts'
+import { EVENT_READER, type OnRead, READ_BYTES, type SocketReader } from '../../src/connections/shared-read-buffer.ts'
 import { type FlowConnection, SocketFlow } from '../../src/connections/socket-flow.ts'
 import { SILENT } from '../../src/lib/logger.ts'
+import type { RefusableClient } from '../../src/requests/work-limit.ts'
 import { clientMemory } from '../support/client-memory.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 
@@ -45,6 +46,77 @@ test('a request waits while connections arrive in consecutive turns, but not for
     return waited
   }
   assert.equal([1, 10, 100].map(waitedTurns), [0, 9, 31])
+})
+
+const KIB = 1024
+
+/** Two connections that share 64 KiB. The test plays the socket of the second one. */
+function flowScene(refusable?: RefusableClient) {
+  const clock = new FakeClock()
+  const memory = clientMemory({ totalBytes: 64 * KIB, executionBytes: 4096 * KIB }, clock)
+  const events: string[] = []
+  const input = { received: (() => {}) as OnRead, nextBytes: () => 0 }
+  const reader: SocketReader = {
+    adopt: (socket, received, nextBytes) => Object.assign(input, { received, nextBytes }) && socket,
+    setPaused: (_, isPaused) => events.push(isPaused ? 'pause' : 'read'),
+  }
+  const connection = { hasManyKeys: false, receive() {}, resume: () => events.push('resume') }
+  const context = { clock, clientMemory: memory, reader }
+  const open = () => new SocketFlow(new Socket(), connection as unknown as FlowConnection, context, refusable)
+  const [other, flow] = [open(), open()]
+  const nextAfter = (isFull: boolean): number => {
+    input.received(Buffer.of(0), 1, isFull)
+    return input.nextBytes()
+  }
+  return { clock, memory, events, connection, other, flow, nextAfter }
+}
+
+test('a read gets its share of an eighth of the memory, unless it continues a full one or can be refused', () => {
+  const { other, flow, nextAfter } = flowScene()
+  assert.equal([false, true].map(nextAfter), [4 * KIB, READ_BYTES])
+  flow.holdInput(true)
+  other.close()
+  assert.is(nextAfter(true), 8 * KIB)
+  assert.is(flowScene({ gone: false, requestBytes: 0, delayMs: 0 }).nextAfter(false), READ_BYTES)
+})
+
+test('consecutive full reads share a time slice', () => {
+  const { clock, flow, nextAfter } = flowScene()
+  const isOver = [true, false, false].map((isFull) => {
+    clock.advance(1000)
+    nextAfter(isFull)
+    return flow.slice.overNow()
+  })
+  assert.equal(isOver, [false, true, false])
+})
+
+test('held or waiting input pauses the socket unless the connection has ended, and a hold delays requests', () => {
+  const { clock, events, connection, flow } = flowScene()
+  clock.advance(1000)
+  const sinceMs = clock.now()
+  for (const isHeld of [false, true, false, false]) {
+    clock.advance(10)
+    flow.holdInput(isHeld)
+  }
+  Object.assign(connection, { isBehind: true })
+  flow.updateReading()
+  Object.assign(connection, { ended: true })
+  flow.holdInput(true)
+  assert.equal(events, ['pause', 'read', 'pause', 'read'])
+  assert.equal([flow.delayMs(sinceMs + 5), flow.delayMs(sinceMs + 50)], [35, 0])
+})
+
+test('the second request of a pipeline waits for its turn in the work limit, unless the connection closes', () => {
+  for (const closes of [false, true]) {
+    const { clock, memory, events, connection, flow } = flowScene()
+    for (let i = 0; i < 3; i++) memory.work.newTicket().begin(300)
+    assert.equal([flow.takeTurn(), flow.hasManyKeys, flow.takeTurn(), flow.hasManyKeys], [true, false, false, true])
+    if (closes) flow.close()
+    clock.advance(1000)
+    assert.equal([events, closes || flow.takeTurn(), flow.hasManyKeys], [closes ? [] : ['resume'], true, false])
+    connection.hasManyKeys = true
+    assert.ok(flow.hasManyKeys)
+  }
 })
 
 test.run()

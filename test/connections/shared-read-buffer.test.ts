@@ -87,6 +87,15 @@ test('a paused socket with `data` events leaves its input in the kernel', () =>
     assert.is(bytes, 2)
   }))
 
+test('an adopted socket can be paused and resumed', () =>
+  withServer(async (open) => {
+    const { adopted } = await open()
+    for (const isPaused of [true, false]) {
+      new SharedReadBuffer().setPaused(adopted, isPaused)
+      assert.is(adopted.isPaused(), isPaused)
+    }
+  }))
+
 test('the server counts a connection until the adopted socket closes', () =>
   withServer(async (open, server) => {
     const count = promisify(server.getConnections.bind(server))

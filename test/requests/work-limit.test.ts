@@ -324,4 +324,34 @@ test('a request waits 2 s and 1 ms for each key or KiB, less its delay, and not 
   }
 })
 
+test('a client counts while it waits or holds keys, even if it has stalled, and not after a refusal', () => {
+  const { clock, ask, fill } = scene()
+  const [stalled] = fill()
+  const tickets = [stalled, ask('waits', 10), ask('refused', 10, HTTP), ask('one key', 1)]
+  clock.advance(10_000)
+  const counted = tickets.map((ticket) => ticket?.isCounted)
+  assert.equal(counted, [true, true, false, false])
+})
+
+test('a huge request holds its share of the memory until it stalls, even after its client has gone', () => {
+  const { clock, limit } = scene()
+  const ticket = limit.newTicket()
+  assert.is(ticket.begin(100_000), 3000)
+  ticket.close()
+  clock.advance(449)
+  assert.ok(ticket.isCounted)
+  clock.advance(1)
+  assert.not.ok(ticket.isCounted)
+})
+
+test('the end of a free key is no progress, and new work does not make stalled keys active', () => {
+  const { clock, limit, occupy } = scene()
+  const tickets = occupy()
+  clock.advance(150)
+  for (const ticket of tickets) ticket.finish(0)
+  clock.advance(50)
+  for (const ticket of tickets) ticket.begin(2)
+  assert.ok(limit.isOpen)
+})
+
 test.run()

@@ -32,20 +32,43 @@ test('above the limit, a connection gets its share and its streams, until the lo
       assert.is(await limitOf(first), 100)
       begin(second, 'Watch', 1)
       assert.is(await limitOf(second), 100)
+      let changes = 0
+      second.on('remoteSettings', () => changes++)
       const burst = begin(second, 'Get', 50)
       // Half of 9 calls, rounded up so that no share is 0, and the stream.
       assert.is(await limitOf(second), 6)
       clock.advance(10_000)
       assert.is(await limitOf(second), 6)
-      assert.is(burst.filter(({ closed }) => !closed).length, 5)
+      assert.equal([burst.filter(({ closed }) => !closed).length, changes], [5, 1])
       for (const call of [...calls, ...burst]) call.destroy()
       await Promise.all([limitOf(first), limitOf(second)])
       clock.advance(4000)
       assert.is(await limitOf(second), 100)
+      // A limit can begin again, and a short peak in each period is enough to keep it.
+      for (const count of [20, 5, 5]) {
+        const peak = begin(second, 'Get', count)
+        await limitOf(second)
+        for (const call of peak) call.destroy()
+        await limitOf(second)
+        begin(first, 'Get', 1)
+        await limitOf(first)
+        clock.advance(2000)
+        assert.is(await limitOf(second), 6)
+      }
     } finally {
       first.destroy()
       second.destroy()
     }
+  })
+})
+
+test('a share with many streams is not above the usual limit of a connection', () => {
+  const memory = clientMemory({ executionBytes: 120 * CALL_BYTES })
+  return withServer({ clock: withTimersOf(new FakeClock()), clientMemory: memory }, async ({ port }) => {
+    const session = connect(`http://127.0.0.1:${port}`)
+    await once(session, 'remoteSettings')
+    begin(session, 'Watch', 61)
+    assert.is(await limitOf(session).finally(() => session.destroy()), 100)
   })
 })
 
