@@ -84,6 +84,12 @@ test('a cache that has stopped waits for all members, unless a majority has cras
   assert.is(verdict('ab', { a: 'crashed', b: 'crashed' }, { ...facts, absent: ['c', 'd'] }), 'cd')
 })
 
+test('a store in which no member runs rules out a lone writer only if most voters have crashed', () => {
+  const volumes = { a: 'crashed', b: 'left', d: 'crashed' } as const
+  const among = (voters: number): string => verdict('abc', volumes, { absent: ['c'], voters })
+  assert.equal([3, 4].map(among), ['whole', 'c'])
+})
+
 test('only a store with volumes waits for a takeover', () => {
   const volumes = { a: 'new', b: 'left', c: 'left' } as const
   assert.is(verdict('ab', volumes), 'takeover')

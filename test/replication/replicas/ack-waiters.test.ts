@@ -98,11 +98,12 @@ class Primary {
   /** The replicas of slots other than `SLOT`. */
   readonly others = new Map<number, Replica[]>()
   isPrimary = true
+  readonly sets = { ...NO_SETS, listeners: new Set<() => void>() }
   readonly ackWaiters = new AckWaiters(
     this.clock,
     { of: (slot) => this.of(slot).map(({ sender }) => sender) },
     { isPrimary: () => this.isPrimary, knownTerm: () => term('me', 1) },
-    NO_SETS,
+    this.sets,
   )
 
   /** The replicas start in sync, with open links. */
@@ -552,6 +553,24 @@ test('a replica that joins during the wait counts too', () => {
   primary.replicas = [primary.replica('late')]
   primary.clock.advance(100)
   assert.equal(results, [1])
+})
+
+test('a write that the set confirms waits for one sync, which a single pod leaves to its disk', () => {
+  const [primary, alone] = [new Primary(2), new Primary(0)]
+  const syncs: ((isDurable: boolean) => void)[] = []
+  for (const { sets } of [primary, alone]) sets.whenDurable = (_slot, _timeoutMs, done) => void syncs.push(done)
+  alone.sets.isOnlyPod = true
+  primary.sets.confirms = () => false
+  primary.write()
+  const results = [primary.await(false).results, alone.await(false).results]
+  primary.clock.advance(10)
+  assert.is(syncs.length, 0)
+  primary.sets.confirms = () => true
+  Object.assign(alone.sets, { confirms: () => false, confirmsAlone: () => true })
+  for (const { sets } of [primary, primary, alone]) for (const listener of sets.listeners) listener()
+  assert.equal([results, syncs.length], [[[], [true]], 1])
+  syncs[0]?.(false)
+  assert.equal(results[0], [false])
 })
 
 test.run()

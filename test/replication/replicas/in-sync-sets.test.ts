@@ -69,4 +69,24 @@ test('a write waits for a sync as soon as a set without a replica is proposed', 
   assert.equal([events, sets.of(0)], [['durable', 'sync'], LISTED])
 })
 
+test('only a store with a volume waits for a sync, and only while no replica is listed', () => {
+  const alone = { ...LISTED, members: ['primary'] }
+  for (const [expected, set, partition, hasVolume] of [
+    ['sync', alone, 'refuse', true],
+    ['sync', null, 'refuse', true],
+    ['durable', LISTED, 'refuse', true],
+    ['durable', alone, 'serve', true],
+    ['durable', alone, 'refuse', false],
+  ] as const) {
+    const clock = new FakeClock()
+    const events: string[] = []
+    const store = { log: hasVolume ? { whenSynced: () => events.push('sync') } : null }
+    const context = { clock, calls: new FakeNetwork(clock).join(peer('primary')), partition, store }
+    const sets = new InSyncSets(context as unknown as Context, {} as Replicas, {} as Lease)
+    sets.restored(0, set, 'running')
+    sets.whenDurable(0, 100, () => events.push('durable'))
+    assert.equal(events, [expected])
+  }
+})
+
 test.run()

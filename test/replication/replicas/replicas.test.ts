@@ -5,12 +5,12 @@ import { slotOf } from '../../../src/model/slot.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import { Evictions } from '../../../src/replication/memory/evictions.ts'
-import { IN_SYNC_MS, SETTLE_MS, TRANSFER_SYNC_MS } from '../../../src/replication/options.ts'
+import { IN_SYNC_MS, SETTLE_MS, SNAPSHOT_MESSAGE_BYTES, TRANSFER_SYNC_MS } from '../../../src/replication/options.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
 import { ReplicaState, type ReplicationSender } from '../../../src/replication/stream/sender.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { contextOf, entry, FakeLink, FakeNetwork, newTable, peer, Recorder, term } from '../fakes.ts'
+import { bringTo, contextOf, entry, FakeLink, FakeNetwork, newTable, peer, Recorder, term } from '../fakes.ts'
 
 const test = suite('replicas')
 
@@ -46,7 +46,7 @@ function behind(isLeaving: boolean = false) {
     replicas.writeTransfer(1, term(name, 3), SlotSet.of([SLOT]))
     clock.advance(10)
   }
-  return { clock, replicas, target, slow, transferTo }
+  return { clock, context, replicas, target, slow, transferTo }
 }
 
 test('the target gets the transfer record once, when all replicas have the last writes', () => {
@@ -102,6 +102,38 @@ test('a slot that was released and taken again does not wait for the backoff of 
   replicas.ownershipTaken(term('me', 1), SlotSet.of([SLOT]))
   assert.is(sender.state(SLOT), ReplicaState.Streaming)
   assert.is(waitMs(), SETTLE_MS)
+})
+
+test('a write waits for a new replica that lacks its large values, if the stream has no room for all of them', () => {
+  const { context, replicas } = behind()
+  const sender = replicas.sender(peer('slow')) as ReplicationSender
+  const large = 'v'.repeat(SNAPSHOT_MESSAGE_BYTES)
+  const entries = ['{k}1', '{k}2', '{k}3', 'other slot'].map((key) => entry(key, large, 3))
+  entries.push(entry('{k}small', 'v', 3))
+  for (const one of entries) context.store.apply(one, 3, slotOf(one.keyBytes()))
+  sender.largeValues.of(SLOT).add('{k}3')
+  const asked: number[] = []
+  sender.hasSpaceFor = (bytes) => asked.push(Math.floor(bytes / large.length)) === 0
+  const takes = (keys: string[], mayUseOthers: boolean = false, slot: number = SLOT): boolean =>
+    replicas.newCopiesTake(
+      [slot],
+      keys.map((key) => Buffer.from(key)),
+      mayUseOthers,
+    )
+  const harmless = ['{k}3', '{k}missing', '{k}small', 'other slot']
+  assert.equal([takes(harmless), takes([], true), takes(['{k}1', '{k}2', '{k}1'])], [true, false, false])
+  assert.equal(asked, [0, 2])
+  sender.hasSpaceFor = () => true
+  assert.ok(takes(['{k}1']))
+  sender.hasReadStateFrame = () => false
+  assert.not.ok(takes(['{k}1']))
+  sender.hasSpaceFor = () => false
+  assert.ok(takes([], true, SLOT + 1), 'no replica copies that slot')
+  Object.defineProperty(sender, 'isReachable', { value: false, configurable: true })
+  assert.ok(takes(['{k}1']))
+  Reflect.deleteProperty(sender, 'isReachable')
+  bringTo(sender, SLOT, ReplicaState.InSync)
+  assert.ok(takes(['{k}1']))
 })
 
 test.run()
