@@ -2,8 +2,12 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { SILENT } from '../../src/lib/logger.ts'
 import { UNSHARDED_SLOT } from '../../src/model/slot.ts'
+import { ServiceLabel, type ServiceLabelParts } from '../../src/node/service-label.ts'
+import { snapshotOf } from '../node/pods.ts'
 import { type Cluster, cluster } from '../support/cluster.ts'
+import { FakeClock } from '../support/fake-clock.ts'
 
 const test = suite('simulation: the label of the primary')
 
@@ -86,5 +90,30 @@ scenario('the label follows a failover without the API when the API is back', (r
   run.clock.advance(4000)
   assert.equal(run.platform.primaryPods(), [primary()])
 })
+
+for (const [rule, own, other, state, expected] of [
+  ['removes the label of another pod', {}, {}, 'alive', ['1 primary false']],
+  ['removes no label twice', {}, { lacksPrimaryLabel: true }, 'alive', []],
+  ['leaves the label to a member that is out of reach', {}, {}, 'suspect', []],
+  ['sets its own label first', { lacksPrimaryLabel: true }, {}, 'alive', ['0 primary true']],
+  ['returns to the Service first', { lacksLabel: true }, {}, 'alive', ['0 service true']],
+  ['does not return to the Service if it is deleted', { lacksLabel: true, stopping: true }, {}, 'alive', []],
+] as const)
+  test(`the primary ${rule}`, () => {
+    const changes: string[] = []
+    const member = (name: string) => ({ name, state: name === '0' ? 'alive' : state, meta: { uid: name } })
+    const set = ({ name }: { name: string }, ...change: unknown[]) => changes.push(`${name} ${change[0]} ${change[1]}`)
+    const label = new ServiceLabel({
+      ...{ clock: new FakeClock(), logger: SILENT, calls: { handle() {} }, isPrimary: () => true },
+      ...{ membership: { self: () => member('0'), member }, labels: { hasPrimary: true, set } },
+    } as unknown as ServiceLabelParts)
+    const snapshot = snapshotOf('ready ready')
+    label.discovered({
+      ...snapshot,
+      candidates: snapshot.candidates.map((pod, i) => ({ ...pod, ...(i ? other : own) })),
+    })
+    label.review()
+    assert.equal(changes, expected)
+  })
 
 test.run()
