@@ -10,7 +10,6 @@ import type { ShownEvent } from '../../../src/observability/overview/events.ts'
 import {
   type Forwarding,
   type Overview,
-  type ShownCopy,
   type ShownMember,
   type SlotGroup,
   WARNING_SHARE,
@@ -38,7 +37,7 @@ export interface OverviewProps {
 }
 
 export function OverviewView({ overview, history, isStale, byMember, setByMember }: OverviewProps): JSX.Element {
-  const { members, events, copies, slots, forwarding, advice, isSharded } = overview
+  const { members, events, slots, forwarding, advice, isSharded } = overview
   const numbers = new MemberNumbers(members.map(({ name }) => name))
   const isEmpty = members.every(({ keys }) => keys === 0 || keys === null)
   return (
@@ -62,7 +61,7 @@ export function OverviewView({ overview, history, isStale, byMember, setByMember
           {overview.refused > 0 && <RefusedNote count={overview.refused} />}
           {isEmpty && <FirstKey respPort={overview.respPort} />}
           <CapacityPanel {...overview.capacity} />
-          {isSharded && members.length > 1 && <Copies copies={copies} members={members} numbers={numbers} />}
+          {isSharded && members.length > 1 && <Copies {...overview} numbers={numbers} />}
           {advice !== null && <MoreMemory {...advice} />}
           {members.length > 1 && forwarding !== null && <Forwarded {...forwarding} />}
           <Events events={events} nowMs={overview.nowMs} />
@@ -381,14 +380,13 @@ function Marks({ group: { primary, replicas, slots }, numbers, hasReplicas }: Ma
   )
 }
 
-interface CopiesProps {
-  readonly copies: readonly ShownCopy[]
-  readonly members: readonly ShownMember[]
+interface CopiesProps extends Pick<Overview, 'copies' | 'members' | 'events' | 'nowMs'> {
   readonly numbers: MemberNumbers
 }
 
-function Copies({ copies, members, numbers }: CopiesProps): JSX.Element {
+function Copies({ copies, members, events, nowMs, numbers }: CopiesProps): JSX.Element {
   const isWaiting = copies.length > 0 && members.some(({ downMs }) => downMs !== null && downMs < REJOIN_GRACE_MS)
+  const mayWait = copies.length > 0 && events.some(({ kind, ms }) => kind === 'stopped' && nowMs - ms < REJOIN_GRACE_MS)
   return (
     <Panel
       title="Copying"
@@ -400,6 +398,9 @@ function Copies({ copies, members, numbers }: CopiesProps): JSX.Element {
         <p class="pad dim">
           Copying starts {durationOf(REJOIN_GRACE_MS)} after the failure, unless the member returns.
         </p>
+      )}
+      {mayWait && !isWaiting && (
+        <p class="pad dim">Copying waits up to {durationOf(REJOIN_GRACE_MS)} for a stopped member to return.</p>
       )}
       {copies.map(({ from, to, slots, done, leftMs }) => (
         <div class="move" key={`${from} ${to}`}>

@@ -93,7 +93,7 @@ export function ValueView({ value, database, name }: ValueProps): JSX.Element {
   const tree = useMemo(() => kind === 'json' && <Tree key={text} value={sourceTree(text ?? 'null')} />, [kind, text])
   return (
     <>
-      {!isComplete && <p class="dim">This is only the first part, {bytes(start.length)}.</p>}
+      {!isComplete && <p class="dim">Showing the first {bytes(start.length)}.</p>}
       {kind === 'json' && <div class="tree">{tree}</div>}
       {kind === 'text' && <pre>{text}</pre>}
       {kind === 'bytes' && (

@@ -81,7 +81,7 @@ export interface SlotGroup {
 
 export interface ShownCopy extends RunningCopy {
   readonly from: string
-  /** The estimated time until the replica is in sync. `null` until its first slot is in sync. */
+  /** The estimated time until the replica is in sync. `null` until a quarter of the slots are. */
   readonly leftMs: number | null
 }
 

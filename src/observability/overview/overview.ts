@@ -40,6 +40,8 @@ export interface OverviewInput {
 }
 
 const SHOWN_RANGES = 200
+/** The first slots of a copy say little about its speed: the others may wait for an absent member. */
+const ESTIMATE_AFTER_SHARE = 0.25
 
 export function overviewOf(input: OverviewInput): Overview {
   const { report, respPort, ranges, figures, replicas, maxStaleMs, nowMs, afterStep, isSharded, primaryService } = input
@@ -177,7 +179,11 @@ function groupsOf(ranges: readonly SlotRange[]): SlotGroup[] {
   return [...groups.values()].sort((a, b) => b.slots - a.slots)
 }
 
-function shownCopy(from: string, copy: RunningCopy): ShownCopy {
+export function shownCopy(from: string, copy: RunningCopy): ShownCopy {
   const { slots, done, forMs } = copy
-  return { from, ...copy, leftMs: done === 0 ? null : Math.round((forMs * (slots - done)) / done) }
+  return {
+    from,
+    ...copy,
+    leftMs: done < slots * ESTIMATE_AFTER_SHARE ? null : Math.round((forMs * (slots - done)) / done),
+  }
 }

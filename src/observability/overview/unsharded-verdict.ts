@@ -49,7 +49,7 @@ export function unshardedSummary(
     return { level, title, text, update: no('not every member responds') }
   }
   if (members.length === 1) {
-    const update = no('there is no replica', 'Not without a gap')
+    const update = no('there is no replica', 'Causes downtime')
     return { level: 'ok', title: `${primary.name} is the primary, and the only member.`, text, update }
   }
   const title = `${primary.name} is the primary, with ${countOf(replicas.length, 'replica')} in sync.`

@@ -159,15 +159,16 @@ function summaryOf(facts: Facts, awaited: readonly string[]): Summary {
     const text = `${countOf(unserved, 'slot')} have no primary. Requests for their keys wait for up to 5 s. A failover normally takes 3 s.`
     return { level: 'bad', title, text, update: no('keys are not served') }
   }
-  const left = Math.max(0, ...copies.map(({ leftMs }) => leftMs ?? 0))
+  const left = Math.max(0, ...copies.map(({ leftMs }) => leftMs ?? Infinity))
   const wait = (reason: string): Verdict['update'] => ({
     mayStart: false,
-    title: left === 0 ? 'Wait' : `Wait about ${durationOf(left)}`,
+    title: left === 0 || left === Infinity ? 'Wait' : `Wait about ${durationOf(left)}`,
     reason,
   })
   const copied = hasReplicas ? 'Every key has a replica on another member.' : NO_REPLICAS
-  const silent = unready.filter(({ state }) => state === 'unknown').map(({ name }) => name)
-  const risk = `If another member fails before the copies are complete, up to ${countOf(lost, 'key')} are lost.`
+  // A member without slots has just started, and no request waits for it.
+  const silent = unready.filter(({ state, slots }) => state === 'unknown' && slots > 0).map(({ name }) => name)
+  const risk = `If another member fails before the copies are complete, about ${countOf(lost, 'key')} will be lost.`
   if (silent.length > 0) {
     const title = `${listOf(silent)} ${silent.length === 1 ? 'does' : 'do'} not respond.`
     const text =
@@ -204,7 +205,7 @@ function summaryOf(facts: Facts, awaited: readonly string[]): Summary {
       level: 'ok',
       title: 'Every key is served.',
       text,
-      update: { mayStart: false, title: 'Not without a gap', reason: 'keys have no replica' },
+      update: { mayStart: false, title: 'Causes downtime', reason: 'keys have no replica' },
     }
   }
   const reason = hasReplicas ? 'every slot has a replica' : 'a stopping member transfers its keys'

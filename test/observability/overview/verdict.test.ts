@@ -1,6 +1,7 @@
 /** The verdict of the console for each state of a cluster. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { shownCopy } from '../../../src/observability/overview/overview.ts'
 import type { ShownMember, ShownState, SlotGroup } from '../../../src/observability/overview/overview-types.ts'
 import { type VerdictInput, verdictOf } from '../../../src/observability/overview/verdict.ts'
 
@@ -70,6 +71,14 @@ test('a rolling update may start only if every slot has a replica and every memb
   ])
 })
 
+test('a wait has a duration only if a quarter of every copy is done', () => {
+  const titleAfter = (...done: number[]): unknown => {
+    const copies = done.map((each) => shownCopy('a', { to: 'b', slots: 100, done: each, forMs: 10_000 }))
+    return summary({ slots: [group('a', 16_384)], copies }).at(-1)
+  }
+  assert.equal([titleAfter(25, 50), titleAfter(24, 50), titleAfter(1)], ['Wait about 30 s', 'Wait', 'Wait'])
+})
+
 test('slots without a primary are worse than everything else', () => {
   const slots = [group('a', 12_288, 'b'), group(null, 4096)]
   assert.equal(summary({ slots, members: [member('a'), member('b', 'down')] }).slice(0, 2), [
@@ -95,7 +104,7 @@ test('the number of keys at risk is that of the member with the most keys withou
     nodeRisks: [],
     waitingPods: [],
   })
-  assert.match(text, 'up to 500 keys are lost')
+  assert.match(text, 'about 500 keys will be lost')
 })
 
 test('a member that is silent or stopping is not described as one that starts', () => {
@@ -115,6 +124,8 @@ test('a member that is silent or stopping is not described as one that starts', 
   assert.equal([silent.title, silent.update.title], ['b does not respond.', 'Do not start'])
   assert.not.match(silent.text, 'Every key is served')
   assert.equal(summary({ members: [member('a'), member('b', 'leaving')] }), ['warn', 'b is stopping.', false, 'Wait'])
+  const restarted = { ...member('b', 'unknown'), slots: 0 }
+  assert.is(headline({ members: [member('a'), restarted] }), 'warn: b is not ready yet.')
 })
 
 test('with replicas=0, no verdict claims a replica', () => {
@@ -138,7 +149,7 @@ test('with replicas=0, no verdict claims a replica', () => {
 
 test('without replicas, a rolling update needs a second member that takes the keys', () => {
   const alone = summary({ members: [member('a')], slots: [group('a', 16_384)] })
-  assert.equal(alone, ['ok', 'Every key is served.', false, 'Not without a gap'])
+  assert.equal(alone, ['ok', 'Every key is served.', false, 'Causes downtime'])
   assert.equal(summary({ slots: [group('a', 8192), group('b', 8192)], replicas: 0 }), [
     'ok',
     'Every key is served.',
