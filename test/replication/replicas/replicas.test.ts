@@ -104,6 +104,16 @@ test('a slot that was released and taken again does not wait for the backoff of 
   assert.is(waitMs(), SETTLE_MS)
 })
 
+test('beside an in-sync replica, only a confirmation by all needs a new one', () => {
+  const { replicas } = behind()
+  const needsAfter = (name: string): boolean[] => {
+    bringTo(replicas.sender(peer(name)) as ReplicationSender, SLOT, ReplicaState.InSync)
+    return [false, true].map((all) => replicas.needsNewCopy(SLOT, all))
+  }
+  assert.equal(needsAfter('target'), [false, true])
+  assert.equal(needsAfter('slow'), [false, false])
+})
+
 test('a write waits for a new replica that lacks its large values, if the stream has no room for all of them', () => {
   const { context, replicas } = behind()
   const sender = replicas.sender(peer('slow')) as ReplicationSender
