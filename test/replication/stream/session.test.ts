@@ -10,7 +10,12 @@ import { AtomicUnit } from '../../../src/model/atomic-unit.ts'
 import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { compareStamps } from '../../../src/model/version.ts'
-import { ACK_DELAY_MS, COLLECT_MS, MAX_BACKLOG_BYTES } from '../../../src/replication/options.ts'
+import {
+  ACK_DELAY_MS,
+  COLLECT_MS,
+  MAX_BACKLOG_BYTES,
+  SNAPSHOT_MESSAGE_BYTES,
+} from '../../../src/replication/options.ts'
 import {
   decodeAck,
   encodeAck,
@@ -699,6 +704,17 @@ test('a replica that has not acknowledged for a second is not in sync', () => {
   const now = session.clock.now()
   assert.ok(session.sender.inSync(5, now + 999))
   assert.not(session.sender.inSync(5, now + 1000))
+})
+
+test('a large value is sent whole again after the replica has declined the snapshot of its slot', () => {
+  const { sender } = connected()
+  const large = entry('k', 'v'.repeat(SNAPSHOT_MESSAGE_BYTES), 1)
+  const sendsDeltas = (): boolean[] => [5, 6].map((slot) => sender.sendsDelta(large, slot))
+  for (const slot of [5, 6]) bringTo(sender, slot, ReplicaState.SnapshotSent)
+  assert.equal([...sendsDeltas(), ...sendsDeltas()], [false, false, true, true])
+  const declined = SlotSet.of([5])
+  sender.received(encodeAck({ epoch: 1, sequence: 0, sentMs: 0, memory: UNLIMITED, status: null, declined }))
+  assert.equal(sendsDeltas(), [false, true])
 })
 
 test('a slot changes its state only in the order of a synchronization', () => {
