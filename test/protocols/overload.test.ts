@@ -106,6 +106,27 @@ test('HTTP and gRPC refuse what has waited too long, and execute none of it', as
   }
 })
 
+test('after a refused command, an HTTP connection executes its next command', async () => {
+  const { stepped, servers, waiting, release } = await saturated()
+  const http = connect(servers.ports.http, '127.0.0.1')
+  const post = async (...command: string[]): Promise<string> => {
+    const body = JSON.stringify(command)
+    http.write(`POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`)
+    return String(await once(http, 'data'))
+  }
+  try {
+    const refused = post('MSET', 'a', '1', 'b', '2')
+    await waiting(1)
+    stepped.advance(3000)
+    assert.match(await refused, /overloaded/)
+    release()
+    assert.match(await post('GET', 'a'), /\r\n\r\n\{"result":null\}$/)
+  } finally {
+    http.destroy()
+    await servers.close()
+  }
+})
+
 test('a request for one key does not wait', async () => {
   const { servers, ask } = await saturated()
   try {
