@@ -220,6 +220,23 @@ test('a store begins a snapshot while a volume of less than three times its data
   }
 })
 
+test('a store postpones a snapshot that would not fit, and reports no failure', async () => {
+  const process = await start(undefined, 'everysec', true)
+  const { clock, disk, log } = process
+  for (let ms = 1; ms <= 20; ms++) process.write(`k${ms}`, 'x'.repeat(100_000), ms)
+  clock.advance(2000)
+  const { snapshotsTotal } = log.stats()
+  const writeWith = (freeBytes: number, ms: number): number[] => {
+    disk.capacityBytes = disk.usedBytes + freeBytes
+    clock.advance(2000)
+    process.write('a', 'v', ms)
+    clock.advance(2000)
+    return [log.stats().snapshotsTotal - snapshotsTotal, log.stats().failuresTotal]
+  }
+  assert.equal(writeWith(1_000_000, 21), [0, 0])
+  assert.equal(writeWith(3_000_000, 22), [1, 0])
+})
+
 for (const role of ['primary', 'replica']) {
   test(`the log of a store's ${role} does not take the space of a slow snapshot`, async () => {
     const process = await start(undefined, 'everysec', true)
