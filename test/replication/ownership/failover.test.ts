@@ -87,20 +87,22 @@ class Scene {
     const table = new SlotTable({ nowMs: () => 0, isGone, ...events }, partition)
     const inSync = listed === undefined ? null : { ms: OWNER.ms, counter: 1, term: OWNER, members: listed, voters: 3 }
     const record = { inSync, since: known === null ? 'left' : 'running' } as const
-    network.join(peer('third')).handle(CallKind.SLOT_STATUS, (_from, body, respond) => {
-      this.ballots += decode(proto.SlotStatusRequest, body).ballots.length
-      respond?.(
-        encodeSlotStatus(
-          slotsFromProto(decode(proto.SlotStatusRequest, body).slots),
-          () => ({
-            term: known,
-            copy: third ?? null,
-            ...record,
-          }),
-          { served: isServed ? slots : new SlotSet(), isStarting: starting.includes('third') },
-        ),
-      )
-    })
+    // The fourth member answers like the third, if a test makes it present.
+    for (const name of ['third', 'fourth'])
+      network.join(peer(name)).handle(CallKind.SLOT_STATUS, (_from, body, respond) => {
+        this.ballots += decode(proto.SlotStatusRequest, body).ballots.length
+        respond?.(
+          encodeSlotStatus(
+            slotsFromProto(decode(proto.SlotStatusRequest, body).slots),
+            () => ({
+              term: known,
+              copy: third ?? null,
+              ...record,
+            }),
+            { served: isServed ? slots : new SlotSet(), isStarting: starting.includes(name) },
+          ),
+        )
+      })
     const views = new Map<string, ClusterView>()
     const view = (): ClusterView => {
       const present = this.present.map((name) => ({ ...peer(name), leaving: false }))
@@ -242,6 +244,15 @@ test('members wait startWaitMs for a silent owner only if all are starting and h
   assert.equal([waiting.after(29_000), waiting.after(CANDIDATE_TIMEOUT_MS + 2000)], ['nothing', 'an empty slot'])
   for (const change of [{ starting: ['me'] }, { starting: ['third'] }, { members: {} }, { own: copyAt(10) }])
     assert.is.not(new Scene({ ...all, ...change }).after(CANDIDATE_TIMEOUT_MS + 2000), 'nothing')
+})
+
+test('one ready member among starting ones ends the wait for a silent owner', () => {
+  const waits = (...starting: string[]): boolean => {
+    const scene = new Scene({ members: SILENT_OWNER, starting })
+    scene.present = ['me', 'third', 'fourth']
+    return scene.after(29_000) === 'nothing'
+  }
+  assert.equal([waits('me', 'third', 'fourth'), waits('me', 'third'), waits('me', 'fourth')], [true, false, false])
 })
 
 test('a cache waits neither for the volume of a scaled-down pod nor for that of a silent owner', () => {
