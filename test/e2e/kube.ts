@@ -41,11 +41,17 @@ export class Kube {
     await run('kubectl', ['label', 'namespace', name, PROFILE])
   }
 
-  /** Deletes the namespace, if it exists, and waits until it is gone. */
+  /**
+   * Deletes the namespace, if it exists, and waits until it is gone. Its StatefulSets go first,
+   * because a namespace with pods stays for half of their grace period, even if they end sooner.
+   */
   async dropNamespace(name: string): Promise<void> {
-    await run('kubectl', ['delete', 'namespace', name, '--ignore-not-found', '--wait', `--timeout=${GONE_SECONDS}s`], {
-      timeoutMs: (GONE_SECONDS + 10) * 1000,
-    })
+    const remove = (...what: string[]) =>
+      run('kubectl', ['delete', ...what, '--ignore-not-found', '--wait', `--timeout=${GONE_SECONDS}s`], {
+        timeoutMs: (GONE_SECONDS + 10) * 1000,
+      })
+    await remove('statefulsets', '--all', '--namespace', name, '--cascade=foreground')
+    await remove('namespace', name)
   }
 
   async apply(): Promise<void> {
