@@ -40,7 +40,7 @@ export interface OverviewInput {
 }
 
 const SHOWN_RANGES = 200
-/** The first slots of a copy say little about its speed: the others may wait for an absent member. */
+/** The first slots of a copy say little about its speed: the rest may wait for a member. */
 const ESTIMATE_AFTER_SHARE = 0.25
 
 export function overviewOf(input: OverviewInput): Overview {
