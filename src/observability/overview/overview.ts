@@ -123,14 +123,15 @@ function isFailingPrimary({ role, slots, volume }: ShownMember): boolean {
   return volume?.isFailing === true && (role === null ? slots > 0 : role === 'primary')
 }
 
-/** Slots are spread evenly, so the smallest member limits the capacity. */
+/** Slots are spread evenly over the members that are up, so the smallest limits the capacity. */
 function capacityOf(
   members: readonly ShownMember[],
   { profile, replicas, isSharded }: OverviewInput,
 ): Overview['capacity'] {
   const smallest = members.flatMap(({ maxBytes }) => maxBytes ?? []).sort((a, b) => a - b)[0] ?? 0
-  const copies = Math.min(replicas + 1, members.length)
-  return { profile, copies, maxBytes: isSharded ? Math.floor((smallest * members.length) / copies) : smallest }
+  const up = members.filter(({ state }) => state !== 'down').length
+  const copies = Math.min(replicas + 1, up)
+  return { profile, copies, maxBytes: isSharded ? Math.floor((smallest * up) / copies) : smallest }
 }
 
 function shownMember(

@@ -132,6 +132,9 @@ test('the verdict and the events follow a failure and the return of the member',
   assert.is(failed.members.at(-1)?.state, 'down')
   assert.is(failed.members.at(-1)?.requests, null)
   assert.is(failed.refused, 4)
+  // With two copies of each entry, two members hold as much as one.
+  const { maxBytes } = members.instance(first).node.stats().store
+  assert.equal([healthy.capacity.maxBytes, failed.capacity.maxBytes], [1.5 * maxBytes, maxBytes])
   // The others keep its history.
   assert.ok((failed.samples[last]?.length ?? 0) >= 2)
 
