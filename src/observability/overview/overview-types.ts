@@ -58,15 +58,15 @@ export interface ShownMember {
   readonly version: string
   readonly slots: number
   /**
-   * The member's latest figures. The first three come from its samples, and are `null` if it is
+   * The member's latest figures. The first four come from its samples, and are `null` if it is
    * down or has no sample. The others come from its report, and are `null` if it did not respond.
    */
   readonly keys: number | null
   readonly requests: number | null
   readonly cpu: number | null
+  readonly lagMs: number | null
   readonly bytes: number | null
   readonly maxBytes: number | null
-  readonly lagMs: number | null
   /** See `MemberFigures`. 0 if the member did not respond. */
   readonly protectedShare: number
   readonly volume: { readonly usedShare: number; readonly isFailing: boolean } | null

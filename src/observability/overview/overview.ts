@@ -160,9 +160,9 @@ function shownMember(
     keys: (role === null ? primaryKeys : stats?.entries) ?? null,
     requests: last === undefined ? null : requests.reduce<number>((sum, rate) => sum + (rate ?? 0), 0),
     cpu: figure('cpu'),
+    lagMs: figure('lagMs'),
     bytes: stats?.bytes ?? null,
     maxBytes: stats?.maxBytes ?? null,
-    lagMs: stats === null ? null : Math.max(0, ...stats.followers.map(({ lagMs }) => lagMs)),
     protectedShare: stats === null ? 0 : (figures?.protectedShare ?? 0),
     volume: volume
       ? { usedShare: volume.usedBytes / (volume.capacityBytes || Infinity), isFailing: volume.isFailing }

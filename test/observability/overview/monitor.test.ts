@@ -73,7 +73,7 @@ function countersOf(node: Node): Counters {
     keys: node.primaryKeys,
     bytes: store.bytes,
     maxBytes: store.maxBytes,
-    lagMs: 0,
+    lagMs: 7,
   }
 }
 
@@ -120,7 +120,8 @@ test('the verdict and the events follow a failure and the return of the member',
   for (let i = 0; i < 3; i++) {
     members.clock.advance(5000)
     const { samples, figures, members: rows } = seen(first)
-    assert.is(rows[0]?.requests, samples[first]?.at(-2)?.[figures.indexOf('resp') + 1])
+    const charted = (figure: string) => samples[first]?.at(-2)?.[figures.indexOf(figure) + 1]
+    assert.equal([rows[0]?.requests, rows[0]?.lagMs], [charted('resp'), charted('lagMs')])
   }
 
   monitors.get(last)?.close()
