@@ -188,6 +188,8 @@ class InterceptedCall extends ServerInterceptingCall implements AuthorizedCall {
     this.#stopWaiting()
     const { counters, clock, logins } = this.#context
     if (this.#metadata !== null) logins.ended(this.#metadata)
-    counters.count(methodOf(this.#path), code, (clock.now() - this.#startMs - (this.timing?.blockedMs ?? 0)) / 1000)
+    // A watch of keys or of health stays open on purpose, so none of its time is latency.
+    const ms = this.#path.endsWith('/Watch') ? 0 : clock.now() - this.#startMs - (this.timing?.blockedMs ?? 0)
+    counters.count(methodOf(this.#path), code, ms / 1000)
   }
 }

@@ -53,11 +53,11 @@ const BLOCKING_COMMANDS = COMMANDS.filter(({ flags }) => flags.includes('blockin
   name.toLowerCase(),
 )
 /**
- * The HTTP routes, Redis commands and gRPC methods that do not count towards the request latency in
- * the console. There are three kinds: routes that applications do not use, routes whose requests
- * are already timed as Redis commands, and requests that block on purpose.
+ * The HTTP routes and Redis commands that do not count towards the request latency in the console.
+ * There are three kinds: routes that applications do not use, routes whose requests are already
+ * timed as Redis commands, and commands that block on purpose.
  */
-const UNTIMED: ReadonlySet<string> = new Set([...OPERATING_ROUTES, ...COMMAND_ROUTES, ...BLOCKING_COMMANDS, 'watch'])
+const UNTIMED: ReadonlySet<string> = new Set([...OPERATING_ROUTES, ...COMMAND_ROUTES, ...BLOCKING_COMMANDS])
 
 /** The upper bounds of the buckets of latency histograms, in seconds. */
 export const LATENCY_BOUNDS: readonly number[] = [
@@ -252,7 +252,7 @@ export function registerProtocolMetrics(
     'command',
   )
   const text = latency('text_command', 'Time to answer a command of the text protocol.', 'command')
-  const grpc = latency('grpc_call', 'Time to complete a gRPC call, without its wait for a lease.', 'method')
+  const grpc = latency('grpc_call', 'Time to complete a gRPC call, without waits for leases or changes.', 'method')
   return {
     http: (route, _status, seconds) => http.observe(seconds, route),
     resp: (command, seconds, times) => resp.observeMany(seconds, times, command),

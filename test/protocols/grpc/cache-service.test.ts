@@ -150,6 +150,21 @@ test('the wait for a lease is no latency', () => {
   })
 })
 
+test('the time that a watch stays open is no latency', () => {
+  const clock = new FakeClock()
+  const { cache } = localCache({ clock })
+  const seconds: number[] = []
+  return withServer({ cache, clock, observe: (_method, each) => seconds.push(each) }, async ({ client }) => {
+    const watch = client.stream('Watch', {}).on('error', () => {})
+    // Calls arrive in order, so the watch has begun when this one returns.
+    await client.call('Set', { key, value })
+    clock.advance(2000)
+    watch.cancel()
+    await until(() => seconds.length === 2)
+    assert.equal(seconds, [0, 0])
+  })
+})
+
 test('one client gets the lease, and waiting ones get its value or the end of the server', () => {
   const { cache, stats } = localCache({ clock: new FakeClock() })
   return withServer({ cache }, async ({ client, server }) => {
