@@ -19,7 +19,7 @@ RUN node packages/console/build.ts && node scripts/bundle.ts
 
 FROM node:26.10.0-trixie-slim
 LABEL org.opencontainers.image.title="Jackdaw" \
-      org.opencontainers.image.description="A Kubernetes-native replicated in-memory cache: every pod answers every key" \
+      org.opencontainers.image.description="A Kubernetes-native replicated in-memory cache: any pod serves any key" \
       org.opencontainers.image.licenses="MIT"
 RUN apt-get update && apt-get install --yes --no-install-recommends libjemalloc2 \
     && rm -rf /var/lib/apt/lists/*

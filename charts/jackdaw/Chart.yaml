@@ -1,6 +1,6 @@
 apiVersion: v2
 name: jackdaw
-description: A Kubernetes-native replicated in-memory cache where every pod answers every key
+description: A Kubernetes-native replicated in-memory cache where any pod serves any key
 type: application
 version: 0.6.0
 appVersion: 0.6.0
@@ -14,12 +14,3 @@ annotations:
   artifacthub.io/images: |
     - name: jackdaw
       image: jackdaw:dev
-  artifacthub.io/changes: |
-    - kind: added
-      description: The profiles cache, read-heavy and store
-    - kind: added
-      description: Values for protocols, probes, annotations, spread constraints and node ports
-    - kind: security
-      description: A login requires member keys, also with helm template and Argo CD
-    - kind: fixed
-      description: Versions of Flux, long release names, and OpenShift as a subchart
