@@ -25,13 +25,13 @@ export function scenarioSection(file: string): Section {
   const passed = scenarios.filter(({ error }) => error === null).length
   return {
     title: 'Scenarios',
-    text: `${passed} of ${scenarios.length} scenarios passed.`,
+    text: `${passed} of ${scenarios.length} scenarios passed. The table lists those that failed or measured an effect on clients.`,
     head: ['', 'passed', 'what clients noticed'],
-    rows: scenarios.map(({ name, error, notes }) => [
-      name,
-      error === null ? 'yes' : '**no**',
-      notes.filter((note) => NOTICED.test(note)).join('<br>'),
-    ]),
+    rows: scenarios.flatMap(({ name, error, notes }) => {
+      const noticed = notes.filter((note) => NOTICED.test(note))
+      if (error === null && noticed.length === 0) return []
+      return [[name, error === null ? 'yes' : '**no**', noticed.join('<br>')]]
+    }),
     notes: leftOut.map(({ name, reason }) => `Left out: ${name} (${reason}).`),
   }
 }
