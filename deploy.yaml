@@ -282,9 +282,6 @@ spec:
               value: kubernetes
             - name: JACKDAW_KUBERNETES_SELECTOR
               value: app.kubernetes.io/name=$(POD_LABEL_NAME),app.kubernetes.io/instance=$(POD_LABEL_INSTANCE)
-            # Only an image of 0.5.0 needs this. Later ones take it from the name of the pod.
-            - name: JACKDAW_KUBERNETES_STATEFUL_SET
-              value: jackdaw
             - name: JACKDAW_PROFILE
               value: cache
             - name: JACKDAW_PROTOCOLS

@@ -19,9 +19,7 @@ export function isUnreadableDump(error: unknown): boolean {
 
 /** True if the key, the value or an argument exceeds a limit of the server. */
 export function isTooLarge(error: unknown): boolean {
-  if (!(error instanceof ServerError)) return error instanceof ValueTooLargeError
-  // Jackdaw 0.5.0 has only the text.
-  return error.replyCode === 'OVERLIMIT' || error.message.includes('over the limit')
+  return error instanceof ValueTooLargeError || (error instanceof ServerError && error.replyCode === 'OVERLIMIT')
 }
 
 /**

@@ -22,7 +22,7 @@ const schema: Schema = JSON.parse(page('values.schema.json'))
 /**
  * Options without a value: fixed ports, seeds, and options for tests. Some of them are available
  * through `extraArgs` and `extraEnv`. `auth` chooses between the files for logins, and `copies`
- * sets `replicas`.
+ * sets `replicas`. The name of the StatefulSet comes from the name of the pod.
  */
 const LEFT_OUT: readonly (keyof Options)[] = [
   'host',
@@ -39,6 +39,7 @@ const LEFT_OUT: readonly (keyof Options)[] = [
   'passwordFile',
   'password',
   'seeds',
+  'kubernetesStatefulSet',
   'replicas',
   'debugCommands',
 ]

@@ -39,9 +39,6 @@
 {{- if eq .Values.discovery "kubernetes" }}
 - name: JACKDAW_KUBERNETES_SELECTOR
   value: app.kubernetes.io/name=$(POD_LABEL_NAME),app.kubernetes.io/instance=$(POD_LABEL_INSTANCE)
-# Only an image of 0.5.0 needs this. Later ones take it from the name of the pod.
-- name: JACKDAW_KUBERNETES_STATEFUL_SET
-  value: {{ include "jackdaw.fullname" . }}
 {{- if or .Values.service.removeDeadPods (include "jackdaw.hasPrimaryService" .) }}
 - name: JACKDAW_KUBERNETES_SERVICE_LABEL
   value: {{ include "jackdaw.serviceLabel" . }}

@@ -91,8 +91,8 @@ const CALLS_AT_A_TIME = 64
  */
 const BYTES_AT_A_TIME = 4 * 1024 * 1024
 const DEFAULT_LEASE_MS = 10_000
-/** The members that an INVALIDATE has not reached. Version 0.5.0 replies with `ERR`. */
-const UNREACHED = /^(?:PARTIAL|ERR) invalidated, but (.+) did not respond/
+/** The members that an INVALIDATE has not reached. */
+const UNREACHED = /^PARTIAL invalidated, but (.+) did not respond/
 const NO_KEY = -2
 const NO_EXPIRY = -1
 

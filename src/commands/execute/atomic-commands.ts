@@ -33,8 +33,7 @@ import { type CommandTable, type ResolvedCommand, resolveCommand } from '../tabl
 import { keyAfter } from '../table/key-positions.ts'
 import { errorText, NO_ROOM_FOR_REPLY, outcomeBytes, writeCacheError } from '../table/outcome-reply.ts'
 import { CommandReply } from './command-reply.ts'
-import { AFTER_REFUSAL, isLimitError } from './limit-errors.ts'
-import { fromPeer, toPeer } from './limit-texts.ts'
+import { AFTER_REFUSAL, isLimitError, withCodeFirst } from './limit-errors.ts'
 import { isLong, LongCommand, UNIT_PART_KEYS } from './long-command.ts'
 import { adaptTo } from './pipeline.ts'
 
@@ -229,7 +228,7 @@ export class AtomicCommands {
         onResult: (received) => {
           result = decodeResult(received, commands.length)
           if (typeof result !== 'number')
-            result = result.map((one, i) => fromPeer(commands[i]?.script?.received(one) ?? one))
+            result = result.map((one, i) => withCodeFirst(commands[i]?.script?.received(one) ?? one))
         },
         done: (error) => {
           try {
@@ -252,8 +251,7 @@ export class AtomicCommands {
    */
   serve(reader: ByteReader, cache: Cache, database: number, execute: Execute, serveScript: ServeScript): Buffer {
     const unit = { execute, database, spansSlots: false, effects: [] }
-    const result = this.#guarded(() => this.#execute(decodeRequest(reader, serveScript), cache, unit))
-    return encodeResult(typeof result === 'number' ? result : result.map(toPeer))
+    return encodeResult(this.#guarded(() => this.#execute(decodeRequest(reader, serveScript), cache, unit)))
   }
 
   /**
