@@ -96,6 +96,7 @@ for (const profile of ['cache', 'store']) {
       [query('Requests by protocol', 'gRPC'), 3],
       [query('Errors'), REDIS.failing.length + 1 + 3],
       [`count(${query('Errors by protocol')} > 0)`, 4],
+      [`${query('Overloaded members')} + count(${query('Overload')})`, 3],
       [query('Members alive'), 3],
       profile === 'store'
         ? [query('Primaries', '{{pod}}', 'jackdaw-1'), 1]

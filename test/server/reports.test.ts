@@ -21,6 +21,12 @@ const test = suite('server: reports')
 
 const MIB = 2 ** 20
 
+/** Returns how many events the history of a lone member has for each of the figures `names`. */
+function totals({ figures, samples }: Overview, names: readonly string[]): number[] {
+  const own = samples['jackdaw-0'] ?? []
+  return names.map((name) => own.reduce((sum, one) => sum + Math.round(5 * (one[1 + figures.indexOf(name)] ?? 0)), 0))
+}
+
 test('the work budget of a command is measured in CPU time', async () => {
   await using servers = new Servers()
   const member = await servers.ready()
@@ -77,20 +83,32 @@ test('requests show in the metrics, INFO, the console and the report of top', as
   assert.ok((await member.metric('process_resident_memory_bytes')) > 0)
   assert.match(await member.ask('INFO'), 'keyspace_hits:3 keyspace_misses:1 ')
 
-  const { capacity, figures, isSharded, members, samples } = await member.json<Overview>('/console/overview')
+  const overview = await member.json<Overview>('/console/overview')
+  const { capacity, isSharded, members } = overview
   const { zone, version, keys, maxBytes } = members[0] ?? {}
   assert.equal(
     [capacity.profile, isSharded, zone, version, keys, maxBytes],
     ['read-heavy', true, 'west', '1.2.3', 1, 32 * MIB],
   )
-  const total = (name: string) =>
-    samples['jackdaw-0']?.reduce((sum, sample) => sum + Math.round(5 * (sample[1 + figures.indexOf(name)] ?? 0)), 0)
-  assert.equal(['gets', 'hits', 'local', 'forwarded'].map(total), [4, 3, 5, 0])
+  assert.equal(totals(overview, ['gets', 'hits', 'local', 'forwarded']), [4, 3, 5, 0])
 
   const top = await servers.finish(member.json<TopReport>('/top'))
   assert.equal([top.hotKeys[0]?.name, top.largestKeys[0]?.name, top.missedKeys[0]?.name], ['k', 'k', 'absent'])
   await servers.pass(30_000)
   assert.equal((await servers.finish(member.json<TopReport>('/top'))).hotKeys, [])
+})
+
+test('the console counts refused requests as errors, and not as throughput', async () => {
+  await using servers = new Servers()
+  const member = await servers.ready(['--max-memory-bytes=1MiB', '--eviction-policy=noeviction'])
+  await servers.pass(5000)
+  let stored = 0
+  while ((await member.ask(`SETRANGE k${stored} 20000 v`)) === ':20001') stored++
+  await member.ask('NONSENSE')
+  await call(member.ports.http, '/set', { body: JSON.stringify({ k: 'v'.repeat(30_000) }) })
+  await call(member.ports.http, '/get/absent')
+  await servers.pass(6000)
+  assert.equal(totals(await member.json<Overview>('/console/overview'), ['resp', 'http', 'errors']), [stored, 1, 3])
 })
 
 test('a cache that misses for lack of memory advises a size, but not with noeviction', async () => {

@@ -18,6 +18,8 @@ export interface ChartLine {
   readonly member?: number
   /** True if the line shows a limit instead of a measurement. */
   readonly isLimit?: boolean
+  /** True if the line shows errors. */
+  readonly isBad?: boolean
 }
 
 export interface Scale {
@@ -126,8 +128,9 @@ function optionsOf(element: HTMLElement, latest: { readonly current: ChartProps 
     ],
     series: [
       {},
-      ...lines.map(({ dash, member, isLimit }) => ({
-        stroke: () => colour(isLimit === true ? 'edge' : member === undefined ? 'ink' : `m${member % MEMBER_COLOURS}`),
+      ...lines.map(({ dash, member, isLimit, isBad }) => ({
+        stroke: () =>
+          colour(isBad ? 'bad' : isLimit ? 'edge' : member === undefined ? 'ink' : `m${member % MEMBER_COLOURS}`),
         width: 1.5,
         points: { show: false },
         ...(dash === undefined ? {} : { dash: [...dash] }),

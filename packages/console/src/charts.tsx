@@ -26,8 +26,8 @@ interface Measure {
   readonly of: (history: History, name: string) => Line
   readonly scale: (lines: readonly Line[]) => Scale
   /**
-   * Returns the total that is shown next to the chart's title. If this function is missing, the
-   * value of each line is shown there instead.
+   * Returns the total that is shown next to the chart's title, before any errors. If this function
+   * is missing, the value of each line is shown there instead.
    */
   readonly total?: (history: History) => Line
 }
@@ -39,8 +39,11 @@ const MEASURES: readonly Measure[] = [
     format: (value) => `${whole(value)}/s`,
     axis: short,
     lines: (history) => {
-      const used = PROTOCOLS.filter((protocol, i) => i === 0 || history.sum(protocol).some((value) => (value ?? 0) > 0))
-      return used.map((protocol, i) => line(PROTOCOL_NAMES[protocol] ?? '', history.sum(protocol), DASHES[i]))
+      const used = PROTOCOLS.filter((protocol, i) => i === 0 || history.total(protocol) > 0)
+      return [
+        ...used.map((protocol, i) => line(PROTOCOL_NAMES[protocol] ?? '', history.sum(protocol), DASHES[i])),
+        ...(history.total('errors') > 0 ? [{ name: 'errors', values: history.sum('errors'), isBad: true }] : []),
+      ]
     },
     of: (history, name) => {
       const lines = PROTOCOLS.map((protocol) => history.of(name, protocol))
@@ -216,8 +219,9 @@ function valuesOf(
     const value = cursor === null ? values.at(-1) : values[cursor]
     return value === null || value === undefined ? '–' : measure.format(value)
   }
-  if (!byMember && measure.total !== undefined) return [{ name: '', text: at(measure.total(history)) }]
-  return lines.map(({ name, values, member, isLimit }) => ({
+  const total = byMember ? undefined : measure.total?.(history)
+  const shown = total === undefined ? lines : [line('', total), ...lines.filter(({ isBad }) => isBad)]
+  return shown.map(({ name, values, member, isLimit }) => ({
     name: isLimit === true ? 'of' : name,
     member,
     text: at(values),

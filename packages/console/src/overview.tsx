@@ -426,7 +426,13 @@ function Copies({ copies, members, events, nowMs, numbers }: CopiesProps): JSX.E
   )
 }
 
-const EVENT_ICONS: Partial<Record<ShownEvent['kind'], IconName>> = { failed: 'bad', lost: 'bad', ready: 'ok' }
+const EVENT_ICONS: Partial<Record<ShownEvent['kind'], IconName>> = {
+  failed: 'bad',
+  lost: 'bad',
+  overloaded: 'warn',
+  ready: 'ok',
+  relieved: 'ok',
+}
 
 function Events({ events, nowMs }: { readonly events: readonly ShownEvent[]; readonly nowMs: number }): JSX.Element {
   return (

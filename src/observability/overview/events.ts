@@ -22,6 +22,10 @@ export const EVENT_KINDS = [
   'transferred',
   /** The member began to evict entries. */
   'full',
+  /** The member began to refuse or delay requests because of its work limit. */
+  'overloaded',
+  /** The member's overload ended. */
+  'relieved',
   /** No database is sharded, and the member became the primary of all keys. */
   'primary',
 ] as const
@@ -163,6 +167,10 @@ function sentenceOf(
       return `${member} became the primary.`
     case 'full':
       return `${names} reached ${parts.length === 1 ? 'its' : 'their'} memory limit, so keys are evicted.`
+    case 'overloaded':
+      return `${names} became overloaded.`
+    case 'relieved':
+      return `The overload of ${names} ended.`
   }
 }
 

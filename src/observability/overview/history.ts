@@ -20,8 +20,10 @@ const MOST_LATE_STEPS = 6
  * such as the number of keys.
  */
 export interface Counters {
-  /** Requests of clients by protocol. */
+  /** Requests of clients by protocol, without those that the server has refused or failed. */
   readonly requests: Readonly<Record<Protocol, number>>
+  /** Errors that clients have received, without routine ones such as redirects. */
+  readonly errors: number
   readonly gets: number
   readonly hits: number
   /**
@@ -53,7 +55,7 @@ type Protocol = (typeof PROTOCOLS)[number]
 /**
  * The names of the figures in a `Sample`, in order. Rates are per second. The latencies `p50` and
  * `p99` are in ms, and `null` if there were no requests. `keys` counts only primary slots. `cpu` is
- * a share of one core.
+ * a share of one core. Add new figures at the end, because members exchange them by position.
  */
 export const FIGURES = [
   ...PROTOCOLS,
@@ -72,6 +74,7 @@ export const FIGURES = [
   'forwarded',
   'crossZone',
   ...MISS_REASONS.map((reason) => `misses.${reason}` as const),
+  'errors',
 ] as const
 
 /**
@@ -132,7 +135,8 @@ export class History {
       return value === null ? null : rounded(value * 1000)
     }
     return [
-      ...PROTOCOLS.map((protocol) => rate(from.requests[protocol], to.requests[protocol])),
+      // The count can fall, because some commands are refused before they count as requests.
+      ...PROTOCOLS.map((protocol) => Math.max(0, rate(from.requests[protocol], to.requests[protocol]))),
       rate(from.gets, to.gets),
       rate(from.hits, to.hits),
       ms(0.5),
@@ -148,6 +152,7 @@ export class History {
       rate(from.forwarded, to.forwarded),
       rate(from.crossZone, to.crossZone),
       ...MISS_REASONS.map((reason) => rate(from.misses[reason], to.misses[reason])),
+      rate(from.errors, to.errors),
     ]
   }
 }

@@ -39,6 +39,8 @@ const ASK_MS = 1000
  * recorded only after this much time without evictions.
  */
 const EVICTION_PAUSE_MS = 10 * 60_000
+/** An overload that returns within this time counts as the same one in the console's events. */
+const OVERLOAD_PAUSE_MS = 10_000
 
 /**
  * Three slot counts since this member's start: the slots that it has taken over in a failover,
@@ -107,6 +109,8 @@ export class Monitor {
   #slots: SlotCounters = { failedOver: 0, lost: 0, transferred: 0 }
   #evicted = 0
   #evictedMs = Number.NEGATIVE_INFINITY
+  /** The cluster time at which this member was last overloaded. `null` once that has ended. */
+  #overloadedMs: number | null = null
   #timer: Timer | null = null
   #gatheredMs = Number.NEGATIVE_INFINITY
   /**
@@ -230,6 +234,7 @@ export class Monitor {
     this.#copies.update(clusterInfo.replicas(), clock.now())
     this.#noticeMembers()
     this.#noticeSlots()
+    this.#noticeOverload()
     if (clock.now() - this.#gatheredMs >= GATHER_MS) this.#gather(() => {})
   }
 
@@ -268,6 +273,18 @@ export class Monitor {
     const wasReady = this.#ready
     this.#ready = clusterInfo.ready()
     if (this.#ready && !wasReady) this.#events.add('ready', topology.self, nowMs())
+  }
+
+  #noticeOverload(): void {
+    const { isOverloaded, topology, nowMs } = this.#parts
+    const lastMs = this.#overloadedMs
+    if (isOverloaded()) {
+      this.#overloadedMs = nowMs()
+      if (lastMs === null) this.#events.add('overloaded', topology.self, nowMs())
+    } else if (lastMs !== null && nowMs() - lastMs > OVERLOAD_PAUSE_MS) {
+      this.#overloadedMs = null
+      this.#events.add('relieved', topology.self, lastMs)
+    }
   }
 
   #noticeEvictions(evicted: number): void {

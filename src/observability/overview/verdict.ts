@@ -50,11 +50,18 @@ export function verdictOf(input: VerdictInput): Verdict {
   return {
     ...verdict,
     ...headline,
-    update: members.some(({ volume }) => volume?.isFailing)
-      ? { mayStart: false, title: 'Do not start', reason: 'a volume is failing' }
-      : verdict.update,
+    update: updateAdvice(input, verdict.update),
     checks: [...others.map(({ level, title }) => ({ level, text: title.slice(0, -1) })), ...verdict.checks],
   }
+}
+
+/** `bySlots` is the advice that follows from the members and their slots alone. */
+function updateAdvice({ members, overloaded }: VerdictInput, bySlots: Verdict['update']): Verdict['update'] {
+  if (members.some(({ volume }) => volume?.isFailing))
+    return { mayStart: false, title: 'Do not start', reason: 'a volume is failing' }
+  if (bySlots.mayStart && overloaded.length > 0)
+    return { mayStart: false, title: 'Wait', reason: 'until the overload ends' }
+  return bySlots
 }
 
 function shardedVerdict({ members, slots, copies, replicas, awaited }: VerdictInput): Verdict {

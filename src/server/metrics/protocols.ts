@@ -267,23 +267,25 @@ export function registerProtocolMetrics(
 }
 
 /**
- * Returns the number of requests since the start, by protocol, without the HTTP requests of probes
- * and the console.
+ * Returns the number of requests since the start, by protocol. The HTTP requests of probes and the
+ * console do not count, nor do requests that the server has refused or failed. `faults` are those
+ * of `RefusalLog`.
  */
-export function requestsOf({
-  http,
-  resp,
-  text,
-  grpc,
-}: ProtocolStats): Readonly<Record<'http' | 'resp' | 'text' | 'grpc', number>> {
+export function requestsOf(
+  { http, resp, text, grpc }: ProtocolStats,
+  faults: readonly Sample[],
+): Readonly<Record<'http' | 'resp' | 'text' | 'grpc', number>> {
   const sum = (counts: Readonly<Record<string, number>>): number =>
     Object.values(counts).reduce((total, count) => total + count, 0)
+  const served = (protocol: ProtocolName, counts: Readonly<Record<string, number>>): number =>
+    sum(counts) -
+    (faults.find(({ labels }) => labels['protocol'] === protocol && labels['fault'] === 'server')?.value ?? 0)
   const routes = Object.entries(http.requestsTotal).filter(([route]) => !UNTIMED.has(route))
   return {
-    http: routes.reduce((total, [, byStatus]) => total + sum(byStatus), 0),
-    resp: sum(resp.commandsTotal),
-    text: sum(text.commandsTotal),
-    grpc: sum(grpc.callsTotal),
+    http: routes.reduce((total, [, byStatus]) => total + sum(byStatus) - byStatus['5xx'], 0),
+    resp: served('resp', resp.commandsTotal),
+    text: served('text', text.commandsTotal),
+    grpc: served('grpc', grpc.callsTotal),
   }
 }
 

@@ -13,6 +13,7 @@ const START_MS = STEP_MS * 1000
 function counters(change: Partial<Counters>): Counters {
   const requests = { http: 0, resp: 0, text: 0, grpc: 0 }
   const none = {
+    errors: 0,
     gets: 0,
     local: 0,
     forwarded: 0,
@@ -47,6 +48,14 @@ test('a sample has the rates since the last one, and is taken once in each step'
     [100, 80, 0.2, 0.5, 123_456],
   )
   assert.equal(history.after(1001), [])
+})
+
+test('errors follow the figures of 0.6.0, and no rate of requests is negative', () => {
+  const history = new History([1])
+  history.tick(START_MS, () => counters({}))
+  history.tick(START_MS + STEP_MS, () => counters({ errors: 50, requests: { http: 5, resp: -5, text: 0, grpc: 0 } }))
+  const [, http, resp, ...others] = history.after(0)[0] ?? []
+  assert.equal([http, resp, others.at(-1), FIGURES.at(-1)], [1, 0, 10, 'errors'])
 })
 
 test('a late sample applies to the steps since the last one, and a long pause is a gap', () => {

@@ -60,6 +60,7 @@ function countersOf(node: Node): Counters {
   const { store, cache } = node.stats()
   return {
     requests: { http: 0, resp: cache.getsTotal, text: 0, grpc: 0 },
+    errors: 0,
     gets: cache.getsTotal,
     local: cache.localTotal,
     forwarded: cache.forwardedTotal,
@@ -174,6 +175,22 @@ test('an event says so if a failover has lost keys', () => {
   members.clock.advance(3000)
   assert.match(texts, /found no in-sync replica for [\d,]+ slots/)
   monitor.close()
+  members.close()
+})
+
+test('an overload with short pauses has one event for its start and one for its end', () => {
+  const members = cluster({ nodes: 1, seed: 5 })
+  members.startAll()
+  members.untilReady()
+  let isOverloaded = false
+  const monitor = monitorOf(members, 'jackdaw-0', { isOverloaded: () => isOverloaded })
+  const shown: string[][] = []
+  for (isOverloaded of [true, false, true, false, false]) {
+    members.clock.advance(8000)
+    monitor.overview(0, (overview) => shown.push(textsOf(overview).match(/.*overload.*/g) ?? []))
+  }
+  const began = ['jackdaw-0 became overloaded.']
+  assert.equal(shown, [began, began, began, began, ['The overload of jackdaw-0 ended.', ...began]])
   members.close()
 })
 

@@ -226,7 +226,9 @@ test('refused writes are the headline, unless all keys wait for an absent member
   )
 })
 
-test('overloaded members are named', () => {
+test('overloaded members are named, and an update waits for them', () => {
+  assert.equal(summary({ overloaded: ['a'] }).slice(2), [false, 'Wait'])
+  assert.is(summary({ ...store({}, { state: 'down' }), overloaded: ['a'] })[3], 'Do not start')
   assert.is(headline({ overloaded: ['a', 'b'] }), 'warn: a and b are overloaded.')
   assert.is(headline({ overloaded: ['a'] }), 'warn: a is overloaded.')
 })
