@@ -130,6 +130,10 @@ export class Database implements Cache {
     return this.#cache.keepsUnitOrder(unit)
   }
 
+  hasCaughtUp(sinceMs: number): boolean {
+    return this.#cache.hasCaughtUp(sinceMs)
+  }
+
   executeBatch(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number {
     if (this.database !== 0) return 0
     const { buffer, count, keyStart, keyEnd } = batch

@@ -11,6 +11,7 @@
  */
 import type { Clock } from '../lib/clock.ts'
 import { CacheError, ERRORS } from '../model/errors.ts'
+import type { Timing } from '../model/timing.ts'
 import { HALF_CLOSE_MS } from './options.ts'
 
 /**
@@ -74,6 +75,7 @@ export interface WaitingRequest {
   /** Reserves memory for the response. If `null`, the request begins without waiting. */
   readonly room: ResponseRoom | null
   readonly requester: { readonly gone: boolean } | null
+  readonly timing: Timing | null
   fail(error: CacheError): void
 }
 
@@ -87,7 +89,9 @@ export function whenRoom(clock: Clock, request: WaitingRequest, bytes: number, b
     return
   }
   const sinceMs = clock.now()
+  request.timing?.wait('response-memory', sinceMs)
   request.room.wait(bytes, (error) => {
+    request.timing?.enter('execute')
     if (error !== null) request.fail(error)
     else if (isAbandoned(request, clock.now() - sinceMs)) request.fail(clientGone())
     else begin()

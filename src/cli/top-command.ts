@@ -96,7 +96,7 @@ function tablesOf(report: TopReport): string[] {
       bytes(row.bufferedBytes),
     ]),
     section(
-      ['SLOW COMMAND', 'KEY', 'UTC', 'MEMBER', 'TOOK', 'QUEUE', 'FORWARD', 'EXECUTE', 'REPLICATE'],
+      ['SLOW COMMAND', 'KEY', 'UTC', 'MEMBER', 'TOOK', 'QUEUE', 'FORWARD', 'EXECUTE', 'REPLICATE', 'WAITED FOR'],
       report.slowest,
       (row) => [
         row.command,
@@ -104,6 +104,7 @@ function tablesOf(report: TopReport): string[] {
         clock(row.atMs),
         row.member,
         ...[row.durationMs, row.queueMs, row.forwardMs, row.executeMs, row.replicateMs].map(milliseconds),
+        row.waitedFor,
       ],
     ),
     refused('REFUSED COMMAND', false),

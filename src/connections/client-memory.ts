@@ -89,6 +89,8 @@ export interface ClientMemoryLimits {
   readonly socketBytes?: number
   /** The memory for the work in progress, in addition to `totalBytes`. Default: as much again. */
   readonly executionBytes?: number
+  /** Ends the rounds of the work limit, see `Cache.hasCaughtUp`. Default: always true. */
+  readonly hasCaughtUp?: (sinceMs: number) => boolean
 }
 
 /**
@@ -156,8 +158,8 @@ export class ClientMemory {
     this.#logger = logger
     this.rooms = new RoomQueue(this, clock, sendQueues)
     this.gate = new ConnectionGate(limits.socketBytes ?? Number.POSITIVE_INFINITY, clock, logger)
-    const { totalBytes, executionBytes = totalBytes } = limits
-    this.work = new WorkLimit({ executionBytes, waitingBytes: totalBytes * WAITING_SHARE }, clock, logger)
+    const { totalBytes, executionBytes = totalBytes, hasCaughtUp = () => true } = limits
+    this.work = new WorkLimit({ executionBytes, waitingBytes: totalBytes * WAITING_SHARE, hasCaughtUp }, clock, logger)
     this.#checkLater = coalesced(clock, TURN.checkMs, () => this.#checkTurn())
   }
 

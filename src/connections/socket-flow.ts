@@ -15,6 +15,9 @@ import type { ClientAccount, ClientMemory, InputFlow, MemoryClient } from './cli
 import { READ_BYTES, type SocketReader, sentBytes } from './shared-read-buffer.ts'
 import { WaitingInput } from './waiting-input.ts'
 
+/** A request or pipeline with more keys may have to wait until it is read. */
+export const FEW_KEYS = 16
+
 export interface FlowConnection extends MemoryClient, Pick<InputFlow, 'isExecuting' | 'hasManyKeys'> {
   /** Whether enough input waits for the member, and not for the client to read its responses. */
   readonly isBehind: boolean
@@ -74,7 +77,8 @@ export class SocketFlow implements InputFlow {
   }
 
   get hasManyKeys(): boolean {
-    return this.ticket.isCounted || this.#connection.hasManyKeys === true
+    const { isWaiting, pipelineKeys } = this.ticket
+    return isWaiting || pipelineKeys > FEW_KEYS || this.#connection.hasManyKeys === true
   }
 
   holdInput(isHeld: boolean): void {
@@ -107,11 +111,11 @@ export class SocketFlow implements InputFlow {
 
   /**
    * Counts the next request of a pipeline, for a connection that executes one at a time. Returns
-   * false if the request has to wait, and resumes the connection in its turn.
+   * false if the request has to wait, and resumes the connection when the work limit admits it.
    */
-  takeTurn(): boolean {
+  admitNext(): boolean {
     const { ticket } = this
-    if (ticket.admits(1)) ticket.finish(ticket.begin(1))
+    if (ticket.admits(1)) ticket.charge(1)
     else {
       this.yielded = true
       ticket.wait(1, () => this.#resume())
@@ -159,6 +163,7 @@ export class SocketFlow implements InputFlow {
     // cannot starve other connections.
     if (!this.isLastReadFull) this.slice.begin(this.readMs)
     this.isLastReadFull = isFull
+    if (!isFull) this.ticket.received()
     if (clientMemory.gate.isInBurst && !this.yielded) this.defer()
     this.#connection.receive(shared, length)
   }

@@ -11,9 +11,28 @@ import type { Clock } from '../lib/clock.ts'
 
 type Phase = 'queue' | 'forward' | 'execute' | 'replicate'
 
+/**
+ * What a request can wait for in the phase `queue` (docs/internals/waits.md). Members send the
+ * index, so new reasons must be appended.
+ */
+export const WAIT_REASONS = [
+  'primary',
+  'lock',
+  'write-memory',
+  'new-replica',
+  'disk',
+  'work-limit',
+  'response-memory',
+  'earlier-command',
+  'send-window',
+] as const
+export type WaitReason = (typeof WAIT_REASONS)[number]
+
 export interface Phases {
-  /** The time spent waiting for a primary, a lock or memory. */
+  /** The time spent waiting for any of `WAIT_REASONS`. */
   readonly queueMs: number
+  /** The reason of the longest wait. Empty if the request has not waited. */
+  readonly waitedFor: string
   /**
    * The time spent waiting for the member to which the request was forwarded. The time that this
    * other member reports for queueing, executing and replicating is not included, but counted in
@@ -27,6 +46,7 @@ export interface Phases {
 
 export class Timing implements Phases {
   queueMs = 0
+  waitedFor: WaitReason | '' = ''
   forwardMs = 0
   executeMs = 0
   replicateMs = 0
@@ -40,6 +60,10 @@ export class Timing implements Phases {
   #phase: Phase = 'execute'
   #sinceMs = 0
   #remoteMs = 0
+  /** The reason of the latest wait, and its duration. Repeated waits for one reason are added. */
+  #reason: WaitReason = 'primary'
+  #reasonMs = 0
+  #longestWaitMs = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -53,16 +77,35 @@ export class Timing implements Phases {
   /** Resets the stopwatch for a new request. All times are values of `Clock.now`. */
   start(nowMs: number = this.#clock.now()): this {
     this.queueMs = this.forwardMs = this.executeMs = this.replicateMs = this.blockedMs = this.#remoteMs = 0
-    this.forwardedTo = ''
+    this.#reasonMs = this.#longestWaitMs = 0
+    this.forwardedTo = this.waitedFor = ''
     this.isBlocking = false
     this.#phase = 'execute'
     this.#sinceMs = nowMs
     return this
   }
 
-  enter(phase: Phase, nowMs: number = this.#clock.now()): void {
+  enter(phase: Exclude<Phase, 'queue'>, nowMs: number = this.#clock.now()): void {
     this.update(nowMs)
     this.#phase = phase
+  }
+
+  /** Enters the phase `queue`. */
+  wait(reason: WaitReason, nowMs: number = this.#clock.now()): void {
+    this.update(nowMs).waited(reason, 0)
+    this.#phase = 'queue'
+  }
+
+  /** Adds a wait that this stopwatch has not seen, such as one before its start. */
+  waited(reason: WaitReason, ms: number): this {
+    this.queueMs += ms
+    this.#reasonMs = ms + (reason === this.#reason ? this.#reasonMs : 0)
+    this.#reason = reason
+    if (this.#reasonMs > this.#longestWaitMs) {
+      this.#longestWaitMs = this.#reasonMs
+      this.waitedFor = reason
+    }
+    return this
   }
 
   forward(member: string, nowMs: number = this.#clock.now()): void {
@@ -79,7 +122,7 @@ export class Timing implements Phases {
     this.#sinceMs = nowMs
     if (this.#phase === 'execute') this.executeMs += ms
     else if (this.#phase === 'forward') this.forwardMs += ms
-    else if (this.#phase === 'queue') this.queueMs += ms
+    else if (this.#phase === 'queue') this.waited(this.#reason, ms)
     else this.replicateMs += ms
     return this
   }
@@ -90,14 +133,14 @@ export class Timing implements Phases {
    * the total stays the same. If a request has several forwarded operations, they overlap in time,
    * so only the one that took longest is counted.
    */
-  addRemote(queueMs: number, executeMs: number, replicateMs: number): void {
+  addRemote(queueMs: number, executeMs: number, replicateMs: number, reason: WaitReason = 'primary'): void {
     const reportedMs = queueMs + executeMs + replicateMs
     const movedMs = Math.min(this.update().forwardMs, reportedMs - this.#remoteMs)
     if (movedMs <= 0) return
     const share = movedMs / reportedMs
     this.#remoteMs += movedMs
     this.forwardMs -= movedMs
-    this.queueMs += queueMs * share
+    this.waited(reason, queueMs * share)
     this.executeMs += executeMs * share
     this.replicateMs += replicateMs * share
   }

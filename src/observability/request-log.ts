@@ -152,7 +152,7 @@ export class RequestLog {
 
 function entryOf(request: FinishedRequest, atMs: number): Omit<SlowRequest, 'id'> {
   const { protocol, command, args, clientAddress, clientName = protocol } = request
-  const { durationMs, queueMs, forwardMs, executeMs, replicateMs, forwardedTo } = request.timing
+  const { durationMs, queueMs, forwardMs, executeMs, replicateMs, waitedFor, forwardedTo } = request.timing
   const key = request.key?.toString('latin1', 0, MAX_LOGGED_BYTES) ?? null
   return {
     atMs,
@@ -166,6 +166,7 @@ function entryOf(request: FinishedRequest, atMs: number): Omit<SlowRequest, 'id'
     durationMs: rounded(durationMs),
     phases: {
       queueMs: rounded(queueMs),
+      waitedFor,
       forwardMs: rounded(forwardMs),
       executeMs: rounded(executeMs),
       replicateMs: rounded(replicateMs),

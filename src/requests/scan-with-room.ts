@@ -6,6 +6,7 @@
  */
 import type { Cache, Scan, ScanQuery } from '../cache/cache.ts'
 import { type ResponseRoom, SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../cache/response-room.ts'
+import type { Timing } from '../model/timing.ts'
 
 /**
  * Starts a scan that reserves response memory for its pages. The function `heldBytes` returns the
@@ -16,6 +17,7 @@ export function scanWithRoom(
   cache: Pick<Cache, 'scan' | 'limits'>,
   query: ScanQuery,
   room: ResponseRoom | null,
+  timing: Timing | null,
   heldBytes: () => number,
 ): Scan {
   const scan = cache.scan(query)
@@ -36,7 +38,9 @@ export function scanWithRoom(
       read()
       return
     }
+    timing?.wait('response-memory')
     room.wait(mayBeLarge ? cache.limits.maxValueBytes : UNKNOWN_BYTES, (error) => {
+      timing?.enter('execute')
       if (isClosed) room.release()
       else if (error === null) read()
       else done(error, null)

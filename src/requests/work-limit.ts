@@ -1,20 +1,20 @@
 /**
- * Work limit: admission control for the requests of clients with many keys or commands. A member
- * begins only as much of this work as it can finish. The other requests wait in the order of their
- * arrival, before they are parsed into objects.
+ * Work limit: admission control for requests with several keys or commands. A member begins only as
+ * much of this work as it can finish. Other requests wait before they are parsed into objects.
  *
- * Work is measured in keys, and has two bounds:
+ * The rule is that a request waits only behind requests of about its own size. Work is measured in
+ * keys, and sorted into size classes. Each class has its own queue, and may begin the same number
+ * of keys in each round, so no class can starve another one (deficit round robin; Shreedhar and
+ * Varghese, 1995).
  *
- * - Active keys bound the latency of other requests. A request that makes no progress for a while
- *   is waiting for something else, such as a lock or a failover, and no longer counts as active.
- * - Held keys bound the memory. They count until their request has finished.
+ * A round ends when the member has caught up: the request queue has gone round, and the primaries
+ * have answered the batches of the round before. So work that waits for anything else, such as a
+ * lock, a disk or a slow reader, delays no round. Its memory counts until it has finished.
  *
  * A single key with nothing ahead of it on its connection is never counted, and never waits.
  * Neither does anything that comes from another member, so members cannot wait for each other.
- *
- * Finished work makes room only in a step of the request queue. Otherwise any number of requests
- * that finish synchronously could run in one turn of the event loop.
  */
+import { HALF_CLOSE_MS } from '../cache/options.ts'
 import { isAbandoned } from '../cache/response-room.ts'
 import { type Clock, coalesced } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -24,35 +24,52 @@ import { CacheError } from '../model/errors.ts'
 export const KEY_BYTES = 1200
 /** What a request to all members counts for, such as a page of a search or an invalidation. */
 export const FAN_OUT_KEYS = 64
+/** The keys that a pipeline may begin before it has to queue again. */
+export const PORTION_KEYS = 300
 
+/** The classes hold requests of up to 4, 16, 64, 256 and 1,024 keys, and all larger ones. */
+const LARGEST_CLASS = 5
 /**
- * No further work begins while this many keys are active. Higher: single requests wait behind
- * longer batches at the primaries. Lower: smaller batches, which cost more for each key.
+ * The keys that each class may begin in one round. Higher: single requests wait behind longer
+ * batches at the primaries. Lower: smaller batches, which cost more for each key.
  */
-const MAX_ACTIVE_KEYS = 900
+const ROUND_KEYS = 600
 /**
- * The keys that a pipeline may begin in one turn. No client counts for more active keys, because a
- * long list is not begun all at once either.
+ * Each class may use this share of the memory more than the next larger class. Slow downloads and
+ * stalled writes can hold their memory for a long time, and smaller requests then use this reserve.
  */
-const PORTION_KEYS = 300
-/** The share of the held keys that one request counts for at most, so that others run beside it. */
+const RESERVE_SHARE = 1 / 32
+/** The share of the memory that one request counts for at most, so that others run beside it. */
 const MAX_REQUEST_SHARE = 3 / 4
 /**
- * A client without progress for `ms`, plus `msPerKey` for each of its keys, is no longer active.
- * Higher: a failover delays more requests. Lower: a slow member begins more than it can finish.
+ * The number of recent reads from which a connection's usual pipeline depth is computed. Lower: a
+ * short pause makes a busy connection look like a bulk job. Higher: a new bulk job is noticed later.
  */
-const STALL = { ms: 100, msPerKey: 0.1 } as const
+const RECENT_READS = 256
+/**
+ * Work that is dropped with its connection never reports its end, so its memory is released after
+ * this time. Lower: clients that time out and reconnect during a failover can fill the heap.
+ */
+const RELEASE_AFTER_CLOSE_MS = 5000
 /**
  * How long a request that can be refused may wait. The time grows with its keys or KiB, because the
- * requests ahead of it are usually as large. `ms` is below the usual timeouts of clients.
+ * requests ahead of it are about as large. `ms` is below the usual timeouts of clients.
  */
-const PATIENCE = { ms: 2000, msPerUnit: 1 } as const
+const MAX_WAIT = { ms: 2000, msPerUnit: 1 } as const
 /** A member is overloaded for `holdMs` after a refusal, or after a wait of `waitMs`. */
 const OVERLOAD = { waitMs: 1000, holdMs: 5000 } as const
+/** How often the limit looks for requests that have waited too long. */
 const CHECK_MS = 50
+/** How often a class asks whether the primaries have caught up, if no work finishes meanwhile. */
+const CATCH_UP_CHECK_MS = 1
 
 /** One error object for all refusals, because creating a stack trace is expensive. */
 export const OVERLOADED = new CacheError('BUSY', 'this member is overloaded: nothing was executed, try again later')
+/** The error for input that `WorkTicket.dropsInput` has dropped. */
+export const ABANDONED = new CacheError(
+  'TRY_AGAIN',
+  'the client closed its connection while requests were waiting: the remaining ones were not executed',
+)
 
 /** A client whose protocol can refuse a request, rather than only delay it. */
 export interface RefusableClient {
@@ -65,14 +82,16 @@ export interface RefusableClient {
 }
 
 export interface WorkLimits {
-  /** The memory for the held keys. */
+  /** The memory for the keys in progress, without the reserves of the smaller classes. */
   readonly executionBytes: number
-  /** The memory for waiting requests that can be refused. Further ones are refused at once. */
+  /** The same for waiting requests that can be refused. Further ones are refused at once. */
   readonly waitingBytes: number
+  /** See `Cache.hasCaughtUp`. */
+  readonly hasCaughtUp: (sinceMs: number) => boolean
 }
 
-/** Gets `OVERLOADED`, or `null` when it is the client's turn. Must not throw. */
-type Turn = (refusal: CacheError | null) => void
+/** Ends a wait. Gets `OVERLOADED`, or `null` if the request is admitted. Must not throw. */
+type WaitEnd = (refusal: CacheError | null) => void
 
 interface Waiter {
   readonly keys: number
@@ -81,7 +100,7 @@ interface Waiter {
   /** `null` if the request cannot be refused. */
   readonly requester: RefusableClient | null
   readonly untilMs: number
-  readonly turn: Turn
+  readonly end: WaitEnd
 }
 
 export class WorkLimit {
@@ -89,30 +108,26 @@ export class WorkLimit {
   readonly clock: Clock
   /** The memory of the waiting requests that can be refused. */
   waitingBytes = 0
+  /** The keys that have begun and not finished. */
+  heldKeys = 0
+  /** How often waiting input was dropped because its client had closed the connection. */
+  abandonedTotal = 0
+  readonly checkLater: () => void
+  readonly classes: readonly SizeClass[]
   readonly #logger: Logger
-  readonly #maxHeldKeys: number
-  #heldKeys = 0
-  #activeKeys = 0
-  /** The keys that have stopped being active since the last step. They still take up room. */
-  #endedKeys = 0
-  readonly #waiting = new Map<WorkTicket, Waiter>()
-  /** The tickets that have been active since the last check. */
-  readonly #watched = new Set<WorkTicket>()
-  #isScheduled = false
   #overloadedMs = Number.NEGATIVE_INFINITY
-  readonly #checkLater: () => void
 
   constructor(limits: WorkLimits, clock: Clock, logger: Logger) {
     this.limits = limits
     this.clock = clock
     this.#logger = logger
-    this.#maxHeldKeys = limits.executionBytes / KEY_BYTES
-    this.#checkLater = coalesced(clock, CHECK_MS, () => this.#check())
+    this.classes = Array.from({ length: LARGEST_CLASS + 1 }, (_, rank) => new SizeClass(this, rank))
+    this.checkLater = coalesced(clock, CHECK_MS, () => this.#check())
   }
 
   /** The number of waiting requests. */
   get length(): number {
-    return this.#waiting.size
+    return this.classes.reduce((sum, { waiting }) => sum + waiting.size, 0)
   }
 
   get isOverloaded(): boolean {
@@ -124,103 +139,151 @@ export class WorkLimit {
     return new WorkTicket(this, client)
   }
 
-  // The following methods are for `WorkTicket`.
+  // The following methods are for `SizeClass` and `WorkTicket`.
 
-  /** Whether new work may begin without overtaking a waiting request. */
-  get isOpen(): boolean {
-    return this.#waiting.size === 0 && this.#activeKeys + this.#endedKeys < MAX_ACTIVE_KEYS
+  classOf(keys: number): SizeClass {
+    // Each class covers two more binary digits.
+    const rank = (31 - Math.clz32((Math.ceil(keys) - 1) | 1)) >> 1
+    return this.classes[Math.min(rank, LARGEST_CLASS)] as SizeClass
   }
 
-  /** The keys that a request with `keys` counts for. */
+  /** The keys whose memory a request with `keys` counts for. */
   counted(keys: number): number {
-    return Math.min(keys, Math.floor(this.#maxHeldKeys * MAX_REQUEST_SHARE))
+    return Math.min(keys, Math.floor((this.limits.executionBytes / KEY_BYTES) * MAX_REQUEST_SHARE))
   }
 
-  hasMemoryFor(keys: number): boolean {
-    return this.#heldKeys + this.counted(keys) <= this.#maxHeldKeys
+  release(keys: number): void {
+    this.heldKeys -= keys
+    for (const sizeClass of this.classes) if (sizeClass.waiting.size > 0) sizeClass.schedule()
   }
 
-  changed(heldDelta: number, activeDelta: number): void {
-    this.#heldKeys += heldDelta
-    this.#activeKeys += activeDelta
-    if (activeDelta < 0) this.#endedKeys -= activeDelta
-    if (heldDelta < 0 || activeDelta < 0) this.#schedule()
-  }
-
-  watch(ticket: WorkTicket): void {
-    this.#watched.add(ticket)
-    this.#checkLater()
-  }
-
-  add(ticket: WorkTicket, keys: number, requester: RefusableClient | null, turn: Turn): void {
-    const sinceMs = this.clock.now()
-    const bytes = requester?.requestBytes ?? 0
-    const untilMs = requester === null ? Number.POSITIVE_INFINITY : sinceMs + patienceMs(requester, keys)
-    const isFull = this.waitingBytes >= this.limits.waitingBytes
-    this.#waiting.set(ticket, { keys, bytes, sinceMs, requester, untilMs, turn })
-    this.waitingBytes += bytes
-    if (isFull || untilMs < sinceMs) this.refuse(ticket)
-    this.#schedule()
-    this.#checkLater()
-  }
-
-  /** Takes the ticket out of the queue, if it is waiting. */
-  remove(ticket: WorkTicket): Waiter | undefined {
-    const waiter = this.#waiting.get(ticket)
-    if (waiter === undefined) return undefined
-    this.#waiting.delete(ticket)
-    this.waitingBytes -= waiter.bytes
-    ticket.isWaiting = false
-    this.#schedule()
-    return waiter
-  }
-
-  /** Refuses the waiting request of a ticket. Returns false if it has none that can be refused. */
-  refuse(ticket: WorkTicket): boolean {
-    if (this.#waiting.get(ticket)?.requester == null) return false
-    this.#noteOverload()
-    this.remove(ticket)?.turn(OVERLOADED)
-    return true
-  }
-
-  #noteOverload(): void {
+  noteOverload(): void {
     if (!this.isOverloaded)
       this.#logger.warn({ waiting: this.length }, 'overloaded: requests with many keys or commands are delayed')
     this.#overloadedMs = this.clock.now()
   }
 
-  #schedule(): void {
-    if (this.#isScheduled) return
-    this.#isScheduled = true
-    this.clock.queue.add(this.#step)
-  }
-
-  /** Gives the waiting requests their turns, while there is room and the step has time. */
-  readonly #step = (): void => {
-    this.#isScheduled = false
-    this.#endedKeys = 0
-    for (const [ticket, { keys, turn }] of this.#waiting) {
-      if (this.#activeKeys >= MAX_ACTIVE_KEYS || !this.hasMemoryFor(keys)) return
-      this.remove(ticket)
-      ticket.grant(keys, turn)
-      if (this.clock.now() >= this.clock.queue.stepEndMs) return
-    }
-  }
-
-  /** Finds the stalled clients, and refuses the requests that have waited too long. */
+  /** Refuses the requests that have waited too long. */
   #check(): void {
-    for (const ticket of this.#watched) if (!ticket.staysActive()) this.#watched.delete(ticket)
     const nowMs = this.clock.now()
-    const [first] = this.#waiting.values()
-    if (first !== undefined && nowMs - first.sinceMs >= OVERLOAD.waitMs) this.#noteOverload()
-    for (const [ticket, waiter] of this.#waiting)
-      if (nowMs >= waiter.untilMs || isAbandoned(waiter, nowMs - waiter.sinceMs)) this.refuse(ticket)
-    if (this.#watched.size > 0 || this.#waiting.size > 0) this.#checkLater()
+    for (const sizeClass of this.classes)
+      for (const [ticket, waiter] of sizeClass.waiting) {
+        if (nowMs - waiter.sinceMs >= OVERLOAD.waitMs) this.noteOverload()
+        const hasLeft = isAbandoned(waiter, nowMs - waiter.sinceMs)
+        if (hasLeft) this.abandonedTotal++
+        if (hasLeft || nowMs >= waiter.untilMs) sizeClass.refuse(ticket)
+      }
+    if (this.length > 0) this.checkLater()
   }
 }
 
-function patienceMs({ requestBytes, delayMs }: RefusableClient, keys: number): number {
-  return PATIENCE.ms + PATIENCE.msPerUnit * Math.max(keys, requestBytes / 1024) - delayMs
+/** The queue and the rounds of the requests of one size. */
+class SizeClass {
+  /** 0 for the smallest requests. */
+  readonly rank: number
+  /** In the order of arrival. */
+  readonly waiting = new Map<WorkTicket, Waiter>()
+  readonly #limit: WorkLimit
+  readonly #memoryShare: number
+  /** The keys that have begun in this round. A large request carries its excess into later ones. */
+  #begunKeys = 0
+  #roundSinceMs = 0
+  #isScheduled = false
+  readonly #scheduleLater: () => void
+
+  constructor(limit: WorkLimit, rank: number) {
+    this.rank = rank
+    this.#limit = limit
+    this.#memoryShare = 1 + (LARGEST_CLASS - rank) * RESERVE_SHARE
+    this.#scheduleLater = coalesced(limit.clock, CATCH_UP_CHECK_MS, () => this.schedule())
+  }
+
+  /** Whether new work may begin in this round without overtaking a waiting request. */
+  get isOpen(): boolean {
+    return this.waiting.size === 0 && this.#begunKeys < ROUND_KEYS
+  }
+
+  hasMemoryFor(keys: number): boolean {
+    const limit = this.#limit
+    return (limit.heldKeys + limit.counted(keys)) * KEY_BYTES <= limit.limits.executionBytes * this.#memoryShare
+  }
+
+  charge(keys: number): void {
+    this.#begunKeys += keys
+    this.schedule()
+  }
+
+  add(ticket: WorkTicket, keys: number, requester: RefusableClient | null, end: WaitEnd): void {
+    const limit = this.#limit
+    const sinceMs = limit.clock.now()
+    const bytes = requester?.requestBytes ?? 0
+    const untilMs = requester === null ? Number.POSITIVE_INFINITY : sinceMs + maxWaitMs(requester, keys)
+    // One large body can exceed all reserves, so the first request of a class may always wait.
+    const isFull = this.waiting.size > 0 && limit.waitingBytes >= limit.limits.waitingBytes * this.#memoryShare
+    this.waiting.set(ticket, { keys, bytes, sinceMs, requester, untilMs, end })
+    limit.waitingBytes += bytes
+    ticket.queued(this)
+    if (isFull || untilMs < sinceMs) this.refuse(ticket)
+    this.schedule()
+    limit.checkLater()
+  }
+
+  /** Takes the ticket out of the queue, if it is waiting. */
+  remove(ticket: WorkTicket): Waiter | undefined {
+    const waiter = this.waiting.get(ticket)
+    if (waiter === undefined) return undefined
+    this.waiting.delete(ticket)
+    this.#limit.waitingBytes -= waiter.bytes
+    ticket.dequeued(this.#limit.clock.now() - waiter.sinceMs)
+    this.schedule()
+    return waiter
+  }
+
+  /** Moves a waiting ticket to a larger class in which it would be next, if there is one. */
+  promote(ticket: WorkTicket): void {
+    const { keys, requester, end } = this.waiting.get(ticket) as Waiter
+    const larger = this.#limit.classes.find(
+      (other) => other.rank > this.rank && other.isOpen && other.hasMemoryFor(keys),
+    )
+    if (larger === undefined) return
+    this.remove(ticket)
+    larger.add(ticket, keys, requester, end)
+  }
+
+  /** Refuses the waiting request of a ticket. Returns false if it has none that can be refused. */
+  refuse(ticket: WorkTicket): boolean {
+    if (this.waiting.get(ticket)?.requester == null) return false
+    this.#limit.noteOverload()
+    this.remove(ticket)?.end(OVERLOADED)
+    return true
+  }
+
+  schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    this.#limit.clock.queue.add(this.#step)
+  }
+
+  /** Begins the next round if it is due, and admits waiting requests while the step has time. */
+  readonly #step = (): void => {
+    const { clock, limits } = this.#limit
+    this.#isScheduled = false
+    if (limits.hasCaughtUp(this.#roundSinceMs)) {
+      this.#roundSinceMs = clock.now()
+      this.#begunKeys = Math.max(0, this.#begunKeys - ROUND_KEYS)
+      if (this.#begunKeys > 0) this.schedule()
+    } else if (this.#begunKeys >= ROUND_KEYS) this.#scheduleLater()
+    for (const [ticket, { keys, end }] of this.waiting) {
+      if (this.#begunKeys >= ROUND_KEYS || !this.hasMemoryFor(keys)) return
+      this.remove(ticket)
+      ticket.admit(this, keys, end)
+      if (clock.now() >= clock.queue.stepEndMs) return
+    }
+  }
+}
+
+function maxWaitMs({ requestBytes, delayMs }: RefusableClient, keys: number): number {
+  return MAX_WAIT.ms + MAX_WAIT.msPerUnit * Math.max(keys, requestBytes / 1024) - delayMs
 }
 
 /**
@@ -228,20 +291,25 @@ function patienceMs({ requestBytes, delayMs }: RefusableClient, keys: number): n
  * `admits`, calls `wait` if the answer is no, and counts the work with `begin` and `finish`.
  */
 export class WorkTicket {
-  isWaiting = false
   readonly #limit: WorkLimit
   readonly #client: RefusableClient | null
+  /** The time in queues since the client last sent something, and since `takeWaitMs`. */
+  #waitedMs = 0
+  #untakenWaitMs = 0
+  /** The class in which the client waits. */
+  #queue: SizeClass | null = null
   #heldKeys = 0
-  #activeKeys = 0
-  /** What is left of the one key that is not counted. */
+  /** The unused allowance for single-key requests, in keys. */
   #freeKeys = 1
-  /** What is left of the client's turn. */
+  /** The keys that the client may still begin after its last wait, and the class that pays. */
   #portionKeys = 0
+  #portionClass: SizeClass | null = null
+  /** The keys that have begun since the connection was last idle. */
+  #busyKeys = 0
+  #recentKeys = 0
+  #recentReads = 0
   /** True once a part of the current request has been admitted, so that it cannot be refused. */
   #hasBegun = false
-  /** Counts checks instead of time, so that a pause of this process does not look like a stall. */
-  #checksWithoutProgress = 0
-  #isWatched = false
   #isClosed = false
 
   /** Do not call this constructor directly: use `WorkLimit.newTicket`. */
@@ -250,107 +318,155 @@ export class WorkTicket {
     this.#client = client
   }
 
-  /** Whether the client has work that counts, in progress or waiting. */
-  get isCounted(): boolean {
-    return this.isWaiting || this.#heldKeys > 0
+  get isWaiting(): boolean {
+    return this.#queue !== null
+  }
+
+  /**
+   * The size of the client's current pipeline, in keys. It is at most what the client usually sends
+   * at once. So a connection that is never idle stays small, even while it has a backlog.
+   */
+  get pipelineKeys(): number {
+    return Math.min(this.#busyKeys, this.#recentKeys / (this.#recentReads || 1))
+  }
+
+  /** Call this after each read that has emptied the socket. */
+  received(): void {
+    this.#waitedMs = 0
+    // The backlog of a client that keeps sending outgrows its class, so it may use a larger one.
+    this.#queue?.promote(this)
+    if (++this.#recentReads < RECENT_READS) return
+    this.#recentReads /= 2
+    this.#recentKeys /= 2
   }
 
   /** Whether work on `keys` may begin now. */
   admits(keys: number): boolean {
     if (this.isWaiting) return false
     if (keys <= this.#freeKeys) return true
-    return (keys <= this.#portionKeys || this.#limit.isOpen) && this.#limit.hasMemoryFor(keys)
+    const sizeClass = this.#classOf(keys)
+    return (sizeClass.isOpen || this.#hasPortion(sizeClass, keys)) && sizeClass.hasMemoryFor(keys)
   }
 
   /**
-   * Joins the queue, unless the client is waiting already. `admits(keys)` is true during the call
-   * of `turn`. A refusal may be synchronous. After `close`, `turn` is never called.
+   * Joins a queue, unless the client is waiting already. `admits(keys)` is true during the call of
+   * `end`, unless that gets a refusal, which may be synchronous. After `close`, it is never called.
    */
-  wait(keys: number, turn: Turn): void {
+  wait(keys: number, end: WaitEnd): void {
     if (this.isWaiting || this.#isClosed) return
-    this.isWaiting = true
     this.#portionKeys = 0
-    this.#limit.add(this, keys, this.#hasBegun ? null : this.#client, turn)
+    this.#classOf(keys).add(this, keys, this.#hasBegun ? null : this.#client, end)
   }
 
   /** Counts work that has begun. Returns the number that the caller must pass to `finish`. */
   begin(keys: number): number {
-    this.#hasBegun = true
-    if (keys <= this.#freeKeys) {
-      this.#freeKeys -= keys
-      return 0
+    const isFree = keys <= this.#freeKeys
+    const counted = isFree ? 0 : this.#limit.counted(keys)
+    if (isFree) this.#freeKeys -= keys
+    else {
+      const sizeClass = this.#classOf(keys)
+      const payer = this.#hasPortion(sizeClass, keys) ? (this.#portionClass as SizeClass) : sizeClass
+      payer.charge(counted)
+      this.#freeKeys = 0
+      this.#portionKeys -= keys
+      this.#heldKeys += counted
+      this.#limit.heldKeys += counted
     }
-    const counted = this.#limit.counted(keys)
-    this.#freeKeys = 0
-    this.#portionKeys -= keys
-    this.#update(this.#heldKeys + counted, Math.min(this.#activeKeys + counted, PORTION_KEYS))
-    if (!this.#isWatched) this.#limit.watch(this)
-    this.#isWatched = true
+    this.#hasBegun = true
+    this.#busyKeys += keys
+    this.#recentKeys += keys
     return counted
   }
 
   /** Ends a part of the client's work, or without an argument all of it. */
   finish(counted: number = this.#heldKeys): void {
-    if (counted === 0) return
-    const heldKeys = Math.max(0, this.#heldKeys - counted)
-    this.#update(heldKeys, Math.min(this.#activeKeys, heldKeys))
+    const keys = Math.min(counted, this.#heldKeys)
+    if (keys === 0) return
+    this.#heldKeys -= keys
+    this.#limit.release(keys)
   }
 
-  /** Calls `turn` now or after a wait. Unless it gets a refusal, work on `keys` has then begun. */
-  run(keys: number, turn: Turn): void {
-    const begin: Turn = (refusal) => {
+  /** Counts work that has already finished. */
+  charge(keys: number): void {
+    this.finish(this.begin(keys))
+  }
+
+  /** Calls `end` now or after a wait. Unless it gets a refusal, work on `keys` has then begun. */
+  run(keys: number, end: WaitEnd): void {
+    const begin: WaitEnd = (refusal) => {
       if (refusal === null) this.begin(keys)
-      turn(refusal)
+      end(refusal)
     }
     if (this.admits(keys)) begin(null)
     else this.wait(keys, begin)
   }
 
   /** Call this when the connection has nothing left to do: its next request has nothing ahead. */
-  rest(): void {
+  resetWhenIdle(): void {
     if (this.isWaiting) return
     this.#freeKeys = 1
-    this.#portionKeys = 0
+    this.#portionKeys = this.#busyKeys = this.#untakenWaitMs = 0
     this.#hasBegun = false
+  }
+
+  /** Returns how long the next request has waited, for the slow log. A second call returns 0. */
+  takeWaitMs(): number {
+    const waitMs = this.#untakenWaitMs
+    this.#untakenWaitMs = 0
+    return waitMs
+  }
+
+  /**
+   * Call this before further input of a client that has closed its side is executed. If the input
+   * has waited for long, the client may have given up and written newer values. The result is then
+   * true, and the caller must drop the input and send `ABANDONED`.
+   */
+  dropsInput(waitedMs: number = this.#waitedMs): boolean {
+    if (waitedMs < HALF_CLOSE_MS) return false
+    this.#limit.abandonedTotal++
+    return true
   }
 
   /** Refuses the waiting request now. Returns false if there is none that can be refused. */
   refuse(): boolean {
-    return this.#limit.refuse(this)
+    return this.#queue?.refuse(this) ?? false
   }
 
-  /**
-   * Drops the waiting request. Work in progress may never report its end once its client has gone,
-   * so it counts only while it is active.
-   */
+  /** Drops the waiting request. */
   close(): void {
+    if (this.#isClosed) return
     this.#isClosed = true
-    this.#limit.remove(this)
-    if (this.#activeKeys === 0) this.finish()
+    this.#queue?.remove(this)
+    if (this.#heldKeys > 0) this.#limit.clock.after(RELEASE_AFTER_CLOSE_MS, () => this.finish())
   }
 
-  // The following methods are for `WorkLimit`.
+  // The following three methods are for `SizeClass`.
 
-  grant(keys: number, turn: Turn): void {
+  queued(queue: SizeClass): void {
+    this.#queue = queue
+  }
+
+  dequeued(waitedMs: number): void {
+    this.#queue = null
+    this.#waitedMs += waitedMs
+    this.#untakenWaitMs += waitedMs
+  }
+
+  admit(sizeClass: SizeClass, keys: number, end: WaitEnd): void {
     this.#hasBegun = true
+    this.#portionClass = sizeClass
     this.#portionKeys = Math.max(keys, PORTION_KEYS)
-    turn(null)
-    // A large request that has not used its turn must wait again, or many could begin at once.
+    end(null)
+    // A large request that has not begun must wait again, or many could begin at once.
     this.#portionKeys = Math.min(this.#portionKeys, PORTION_KEYS)
   }
 
-  /** Called at each check. Ends the activity of a client that has stalled. */
-  staysActive(): boolean {
-    if (this.#checksWithoutProgress++ * CHECK_MS >= STALL.ms + STALL.msPerKey * this.#heldKeys)
-      this.#update(this.#isClosed ? 0 : this.#heldKeys, 0)
-    this.#isWatched = this.#activeKeys > 0
-    return this.#isWatched
+  #classOf(keys: number): SizeClass {
+    return this.#limit.classOf(keys + Math.max(this.#heldKeys, this.pipelineKeys))
   }
 
-  #update(heldKeys: number, activeKeys: number): void {
-    this.#limit.changed(heldKeys - this.#heldKeys, activeKeys - this.#activeKeys)
-    this.#heldKeys = heldKeys
-    this.#activeKeys = activeKeys
-    this.#checksWithoutProgress = 0
+  /** A portion ends when the client outgrows the class that has granted it. */
+  #hasPortion({ rank }: SizeClass, keys: number): boolean {
+    return keys <= this.#portionKeys && rank <= (this.#portionClass as SizeClass).rank
   }
 }

@@ -118,6 +118,7 @@ export class ProtocolServers {
         totalBytes: maxInputBytes,
         socketBytes: spareBytes * SOCKET_SHARE,
         executionBytes: Math.min(2 * maxInputBytes, spareBytes * EXECUTION_SHARE),
+        hasCaughtUp: (sinceMs) => cache.hasCaughtUp(sinceMs),
       } satisfies Required<ClientMemoryLimits>,
       clock,
       logger,

@@ -109,11 +109,11 @@ test('held or waiting input pauses the socket unless the connection has ended, a
 test('the second request of a pipeline waits for its turn in the work limit, unless the connection closes', () => {
   for (const closes of [false, true]) {
     const { clock, memory, events, connection, flow } = flowScene()
-    for (let i = 0; i < 3; i++) memory.work.newTicket().begin(300)
-    assert.equal([flow.takeTurn(), flow.hasManyKeys, flow.takeTurn(), flow.hasManyKeys], [true, false, false, true])
+    for (let i = 0; i < 150; i++) memory.work.newTicket().begin(4)
+    assert.equal([flow.admitNext(), flow.hasManyKeys, flow.admitNext(), flow.hasManyKeys], [true, false, false, true])
     if (closes) flow.close()
     clock.advance(1000)
-    assert.equal([events, closes || flow.takeTurn(), flow.hasManyKeys], [closes ? [] : ['resume'], true, false])
+    assert.equal([events, closes || flow.admitNext(), flow.hasManyKeys], [closes ? [] : ['resume'], true, false])
     connection.hasManyKeys = true
     assert.ok(flow.hasManyKeys)
   }

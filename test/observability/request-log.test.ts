@@ -36,7 +36,7 @@ function scene(slowRequestMs: number) {
 test('a line has the phases and the id in the slow log, the key at level debug only, and no value', () => {
   const { log, info, debug, request } = scene(100)
   for (const ms of [9, 99, 100]) request(ms)
-  const phases = { queueMs: 0, forwardMs: 100, executeMs: 0, replicateMs: 0 }
+  const phases = { queueMs: 0, waitedFor: '', forwardMs: 100, executeMs: 0, replicateMs: 0 }
   assert.equal(info, [
     {
       slowLogId: 1,

@@ -1,8 +1,12 @@
 /** The work limit in all protocols, while other requests take up all of it. */
 import { once } from 'node:events'
 import { connect } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { setImmediate } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { HALF_CLOSE_MS } from '../../src/cache/options.ts'
+import { routeTable } from '../../src/protocols/http/routes/route-table.ts'
 import { KEY_BYTES } from '../../src/requests/work-limit.ts'
 import { accessWith } from '../support/access.ts'
 import { clientMemory, withTimersOf } from '../support/client-memory.ts'
@@ -15,17 +19,22 @@ import { CACHE } from './grpc/running.ts'
 
 const test = suite('overload')
 
-async function saturated() {
+/** By default, the other requests also take the reserves of the smaller classes. */
+async function saturated(heldKeys: number = 24_000) {
   const stepped = new FakeClock()
-  const memory = clientMemory({ executionBytes: 20_000 * KEY_BYTES }, withTimersOf(stepped))
+  const clock = withTimersOf(stepped)
+  const memory = clientMemory({ executionBytes: 20_000 * KEY_BYTES }, clock)
   const { cache, stats } = localCache()
   const access = accessWith('user default on nopass ~* +@all\nuser app on >pw ~* &* +@all')
-  const servers = await startAllServers(cache, access, undefined, memory)
+  const servers = await startAllServers(cache, access, undefined, memory, clock)
   const others = [memory.work.newTicket(), memory.work.newTicket()]
-  for (const ticket of others) ticket.begin(10_000)
+  for (const ticket of others) ticket.begin(heldKeys / 2)
   return {
     stepped,
-    servers,
+    servers: {
+      ...servers,
+      close: () => Promise.all([servers.close(), setImmediate().then(() => stepped.advance(1000))]),
+    },
     work: memory.work,
     ask: (request: Request) => servers.ask(request, 'app'),
     waiting: (count: number) => until(() => memory.work.length === count, `${count} waiting requests`),
@@ -64,8 +73,10 @@ function requestsFor(count: number): Request[] {
 const FAN_OUTS: readonly Request[] = [
   ['http', 'GET /search?prefix=k'],
   ['http', 'GET /'],
+  ['http', 'GET /console/keys'],
   ['http', 'POST /invalidate?prefix=k'],
   ['http', 'POST /flush'],
+  ['http', 'DELETE /flush'],
   ['grpc', 'Search', {}],
   ['grpc', 'Invalidate', { prefix: Buffer.from('k') }],
   ['resp', 'KEYS *'],
@@ -147,6 +158,73 @@ test('a request for one key does not wait', async () => {
   }
 })
 
+test('small requests pass large ones that wait', async () => {
+  const { servers, ask, waiting, release } = await saturated(20_000)
+  try {
+    const large = requestsFor(5000).slice(0, 3).map(ask)
+    await waiting(large.length)
+    for (const request of [...requestsFor(4), ...FAN_OUTS]) assert.not.match(await ask(request), FAILED)
+    await waiting(large.length)
+    release()
+    await Promise.all(large)
+  } finally {
+    await servers.close()
+  }
+})
+
+test('every route that declares work has been tried here', () => {
+  const tried = [...requestsFor(2), ...FAN_OUTS].map(([, line]) => line.split('?')[0])
+  const routes = routeTable().flatMap(({ methods }) => [...methods.values()].filter(({ work }) => work !== 'constant'))
+  assert.equal(
+    routes.map(({ method, path }) => `${method} ${path}`).filter((line) => !tried.includes(line)),
+    [],
+  )
+})
+
+test('the slow log names the work limit, in all protocols', async () => {
+  const { stepped, servers, ask, waiting, release } = await saturated()
+  try {
+    const requests = requestsFor(10)
+    const responses = requests.map(ask)
+    await waiting(requests.length)
+    stepped.advance(100)
+    release()
+    await Promise.all(responses)
+    const waits = servers.requests.slowLog.newest(1000).filter(({ phases }) => phases.queueMs === 100)
+    assert.equal(
+      waits.map(({ phases }) => phases.waitedFor),
+      Array(requests.length).fill('work-limit'),
+    )
+  } finally {
+    await servers.close()
+  }
+})
+
+for (const waitMs of [HALF_CLOSE_MS - 1, HALF_CLOSE_MS])
+  test(`after a half-close and a wait of ${waitMs} ms, the input is executed, or dropped with an error`, async () => {
+    const { stepped, servers, work, waiting, executed, release } = await saturated()
+    const put = (key: string): string => `PUT /v1/${key} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nv`
+    const inputs = [
+      [servers.ports.resp, 'GET a\r\nMSET a 1 b 2\r\n'],
+      [servers.ports.text, 'GET a\nSET a 1\nSET b 2\n'],
+      [servers.ports.http, `GET /get/a HTTP/1.1\r\nHost: localhost\r\n\r\n${put('a')}${put('b')}${put('c')}`],
+    ] as const
+    try {
+      const outputs = inputs.map(([port, input]) => text(connect(port, '127.0.0.1').end(input)))
+      await waiting(inputs.length)
+      // The half-closes have arrived before a later request is answered.
+      await servers.ask(['http', 'GET /live'], 'app')
+      const before = executed()
+      stepped.advance(waitMs)
+      release()
+      const errors = (await Promise.all(outputs)).filter((output) => /remaining ones were not executed/.test(output))
+      const expected = waitMs < HALF_CLOSE_MS ? [0, 0, 6] : [3, 3, 0]
+      assert.equal([errors.length, work.abandonedTotal, executed() - before], expected)
+    } finally {
+      await servers.close()
+    }
+  })
+
 test('a waiting request is dropped when its connection is reset', async () => {
   const { servers, ask, waiting, executed, release } = await saturated()
   try {
@@ -175,8 +253,7 @@ test('a request that has ended or blocks holds no work, although its connection 
     await waiting(3)
     release()
     await Promise.all([once(text, 'data'), failing, ...[...requestsFor(10), ...FAN_OUTS].map(ask)])
-    work.newTicket().begin(5000)
-    await until(() => work.hasMemoryFor(15_000), 'all other work to be released')
+    await until(() => work.heldKeys === 0, 'all work to be released')
   } finally {
     for (const socket of [text, resp]) socket.destroy()
     await servers.close()

@@ -1,4 +1,3 @@
-import { mock } from 'node:test'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { HALF_CLOSE_MS } from '../../src/cache/options.ts'
@@ -10,135 +9,272 @@ import { FakeClock } from '../support/fake-clock.ts'
 const test = suite('work limit')
 
 const HTTP: RefusableClient = { gone: false, requestBytes: 1000, delayMs: 0 }
+const LARGEST_OF_EACH_CLASS = [4, 16, 64, 256, 1024]
 
-/** A limit with memory for 4,000 keys in progress, and for three waiting requests of `HTTP`. */
+/** A limit with memory for 32,000 keys in progress, and for three waiting requests of `HTTP`. */
 function scene(clock: FakeClock = new FakeClock()) {
   clock.advance(60_000)
   const warnings: string[] = []
   const logger = { ...SILENT, warn: (_: object, message: string) => void warnings.push(message) }
-  const limit = new WorkLimit({ executionBytes: 4000 * KEY_BYTES, waitingBytes: 3000 }, clock, logger)
+  const limits = { executionBytes: 32_000 * KEY_BYTES, waitingBytes: 2500, hasCaughtUp: (_ms: number) => true }
+  const limit = new WorkLimit(limits, clock, logger)
   const log: string[] = []
   const ask = (name: string, keys: number, client: RefusableClient | null = null): WorkTicket => {
     const ticket = limit.newTicket(client)
     ticket.run(keys, (refusal) => log.push(refusal === null ? name : `${name} ${refusal.code}`))
     return ticket
   }
-  /** Takes all memory with requests that never finish. */
-  const fill = (): WorkTicket[] => {
-    const tickets = [ask('', 2000), ask('', 2000)]
-    log.length = 0
+  /** Takes memory with requests that never finish. By default, that includes all reserves. */
+  const fill = (keys: number = 38_000): WorkTicket[] => {
+    const tickets = [limit.newTicket(), limit.newTicket()]
+    for (const ticket of tickets) ticket.begin(keys / 2)
+    clock.advance(0)
     return tickets
   }
-  /** Takes the active keys, but little of the memory. */
-  const occupy = (): WorkTicket[] => {
-    const tickets = [limit.newTicket(), limit.newTicket(), limit.newTicket()]
-    for (const ticket of tickets) ticket.begin(300)
-    return tickets
+  /** Lets no round end. The result lets one end in the class that asks first. */
+  const holdRounds = (): (() => void) => {
+    let rounds = 0
+    limits.hasCaughtUp = () => rounds-- > 0
+    return () => {
+      rounds = 1
+      clock.advance(1)
+    }
   }
-  return { clock, limit, log, warnings, ask, fill, occupy }
+  return { clock, limit, limits, log, warnings, ask, fill, holdRounds }
 }
 
-test('requests beyond the active keys wait, and begin in their order of arrival', () => {
-  const { clock, limit, log, ask } = scene()
-  limit.newTicket().begin(300)
-  const [a, b] = [ask('a', 300), ask('b', 300)]
-  ask('c', 300)
-  ask('d', 2)
-  clock.advance(10)
+test('a class begins 600 keys in each round, in the order of arrival, even if they finish at once', () => {
+  const { clock, log, ask, holdRounds } = scene()
+  const nextRound = holdRounds()
+  for (const name of 'abcde') ask(name, 300).finish()
+  clock.advance(100)
   assert.equal(log, ['a', 'b'])
-  a.finish()
-  ask('e', 2)
-  clock.advance(10)
-  assert.equal(log, ['a', 'b', 'c'])
-  b.finish()
-  clock.advance(10)
-  assert.equal(log, ['a', 'b', 'c', 'd', 'e'])
-})
-
-test('requests that finish at once cannot fill a turn of the event loop', () => {
-  const { clock, log, ask } = scene()
-  for (const name of 'abcd') ask(name, 300).finish()
-  assert.equal(log, ['a', 'b', 'c'])
-  clock.advance(10)
-  ask('e', 300)
-  assert.equal(log, ['a', 'b', 'c', 'd', 'e'])
-})
-
-test('one key waits only if something is ahead of it on its connection', () => {
-  const { log, ask, fill } = scene()
-  fill()
-  const ticket = ask('one key', 1)
-  assert.equal([log, ticket.admits(1)], [['one key'], false])
-  ticket.rest()
-  assert.ok(ticket.admits(1))
-})
-
-test('a stalled request lets others begin, but keeps its memory', () => {
-  const { clock, log, ask } = scene()
-  const stalled = ask('a', 1500)
-  ask('b', 1500)
-  ask('c', 1000)
-  ask('d', 1000)
-  clock.advance(60_000)
-  assert.equal(log, ['a', 'b', 'c'])
-  stalled.finish()
-  clock.advance(10)
+  nextRound()
+  ask('f', 300)
   assert.equal(log, ['a', 'b', 'c', 'd'])
 })
 
-test('a request that is larger than the memory runs, and leaves room for others', () => {
-  const { limit, log, ask } = scene()
-  ask('huge', 100_000)
-  assert.equal([limit.newTicket().admits(1000), limit.newTicket().admits(1001)], [true, false])
-  assert.equal(log, ['huge'])
+test('a large request uses up the following rounds of its class', () => {
+  const { log, ask, holdRounds } = scene()
+  const nextRound = holdRounds()
+  for (const name of 'ab') ask(name, 1800)
+  const counts = [1, 2, 3].map(() => {
+    nextRound()
+    return log.length
+  })
+  assert.equal(counts, [1, 1, 2])
 })
 
-test('the work of a closed connection is released even if it never finishes', () => {
-  const { clock, log, ask, fill } = scene()
-  const [active, stalled] = fill()
-  ask('a', 2000)
-  ask('b', 2000)
-  active?.close()
-  clock.advance(1000)
-  assert.equal(log, ['a'])
-  stalled?.close()
-  clock.advance(1000)
+test('a round ends when the primaries have answered what was forwarded before it began', () => {
+  const { clock, limits, log, ask } = scene()
+  let answeredMs = clock.now() - 1
+  limits.hasCaughtUp = (sinceMs) => sinceMs <= answeredMs
+  for (const name of 'abcd') ask(name, 600)
+  clock.advance(50)
   assert.equal(log, ['a', 'b'])
+  answeredMs++
+  clock.advance(50)
+  assert.equal(log, ['a', 'b', 'c'])
 })
 
-test('a waiting request is dropped with its connection', () => {
-  const { clock, limit, log, ask, fill } = scene()
-  const tickets = fill()
-  ask('reset', 10, HTTP).close()
-  for (const ticket of tickets) ticket.finish()
-  clock.advance(10_000)
-  assert.equal([log, limit.length, limit.waitingBytes], [[], 0, 0])
+test('a flood delays only its own class, whether the others are smaller or larger', () => {
+  const sizes = [...LARGEST_OF_EACH_CLASS, 5000]
+  for (const flood of sizes) {
+    const { limit, ask, holdRounds } = scene()
+    holdRounds()
+    for (let i = 0; i < 1000; i++) ask('', flood)
+    const admitted = sizes.map((keys) => limit.newTicket().admits(keys))
+    assert.equal([flood, admitted], [flood, sizes.map((keys) => keys !== flood)])
+    assert.is(limit.newTicket().admits(flood + 1), flood !== 5000)
+  }
 })
 
-test('a request is refused after its time, unless its protocol cannot refuse or it has begun', () => {
-  const { clock, log, ask, fill } = scene()
-  const begun = ask('first part', 2, HTTP)
-  begun.finish()
-  fill()
-  begun.run(10, () => log.push('second part'))
-  ask('resp', 10)
-  ask('small', 10, HTTP)
-  ask('large', 1000, HTTP)
-  ask('delayed', 10, { ...HTTP, delayMs: 1000 })
-  clock.advance(1900)
-  assert.equal(log, ['delayed BUSY'])
-  clock.advance(1000)
-  assert.equal(log, ['delayed BUSY', 'small BUSY'])
+test('work that does not finish delays no round, but keeps its memory', () => {
+  const { clock, log, ask } = scene()
+  const [stalled] = [...'abcde'].map((name) => ask(name, 8000))
+  clock.advance(0)
+  assert.equal(log, ['a', 'b', 'c', 'd'])
   clock.advance(60_000)
-  assert.equal(log, ['delayed BUSY', 'small BUSY', 'large BUSY'])
+  assert.is(log.length, 4)
+  stalled?.finish()
+  clock.advance(0)
+  assert.is(log.length, 5)
 })
 
-test('a request is refused at once if the waiting ones have used up their memory', () => {
+test('each class has memory in reserve when larger requests hold all of theirs', () => {
+  const { clock, limit, ask, fill } = scene()
+  fill(32_000)
+  const held = [2000, 1000, 250, 50, 10, 4].map((keys) => {
+    for (let i = 0; i < 300; i++) ask('', keys)
+    clock.advance(0)
+    return limit.heldKeys
+  })
+  assert.equal(held, [32_000, 33_000, 34_000, 35_000, 36_000, 37_000])
+})
+
+test('a request that is larger than the memory runs, and leaves room for others', () => {
+  const { clock, limit, log, ask } = scene()
+  ask('huge', 100_000)
+  clock.advance(0)
+  assert.equal([limit.newTicket().admits(8000), limit.newTicket().admits(8001), log], [true, false, ['huge']])
+})
+
+test('finishing a part releases only its memory, and never more than the client holds', () => {
+  const { limit, ask } = scene()
+  const ticket = ask('', 2000)
+  ask('', 10)
+  const held = [500, undefined, 500].map((keys) => {
+    ticket.finish(keys)
+    return limit.heldKeys
+  })
+  assert.equal(held, [1510, 10, 10])
+})
+
+test('the work of a closed connection keeps its memory until it finishes, for at most 5 s', () => {
+  const { clock, limit, ask } = scene()
+  const tickets = [ask('', 100), ask('', 10)]
+  for (const ticket of tickets) ticket.close()
+  tickets[0]?.finish()
+  clock.advance(4999)
+  assert.is(limit.heldKeys, 10)
+  clock.advance(1)
+  assert.equal([limit.heldKeys, clock.pending], [0, 0])
+})
+
+test('one key is free only if nothing is ahead of it on its connection', () => {
+  const { limit, fill } = scene()
+  fill()
+  const [light, heavy] = [limit.newTicket(), limit.newTicket()]
+  assert.equal([light.begin(0.5), light.admits(0.5), light.begin(0.5), light.admits(0.5)], [0, true, 0, false])
+  assert.equal([heavy.begin(2), heavy.admits(1)], [2, false])
+  light.resetWhenIdle()
+  heavy.wait(2, () => {})
+  heavy.resetWhenIdle()
+  heavy.close()
+  assert.equal([light.admits(1), heavy.admits(1)], [true, false])
+})
+
+test('a pipeline is as large as what its client usually sends at once', () => {
+  const { limit, ask, holdRounds } = scene()
+  holdRounds()
+  ask('bulk job', 1000)
+  const send = (ticket: WorkTicket, reads: number, keys: number): boolean => {
+    for (let i = 0; i < reads; i++) {
+      ticket.received()
+      ticket.charge(keys)
+    }
+    return ticket.admits(1)
+  }
+  const [shared, deep] = [limit.newTicket(), limit.newTicket()]
+  assert.ok(send(shared, 400, 1), 'a connection that is never idle')
+  assert.ok(send(shared, 1, 500), 'its backlog after a pause')
+  assert.not.ok(send(deep, 1, 500))
+  deep.resetWhenIdle()
+  assert.ok(send(deep, 1, 2), 'a short pipeline after a deep one')
+  shared.begin(300)
+  assert.not.ok(shared.admits(1), 'keys in progress')
+})
+
+test('a waiting client that keeps sending moves to a larger class, unless that is busy too', () => {
+  const { clock, log, ask, holdRounds } = scene()
+  holdRounds()
+  for (const keys of [16, 64, 1024, 2000]) for (let i = 0; i < 40; i++) ask('', keys)
+  for (const ticket of [ask('moves', 16), ask('stays', 1024)]) ticket.received()
+  clock.advance(0)
+  assert.equal(log.filter(Boolean), ['moves'])
+})
+
+test('a wait admits a portion of 300 keys, until the client outgrows its class or is idle', () => {
+  const { clock, limit, ask, holdRounds } = scene()
+  const nextRound = holdRounds()
+  ask('', 600)
+  const [ticket, growing] = [limit.newTicket(), limit.newTicket()]
+  growing.wait(2, () => {})
+  ticket.wait(400, () => assert.ok(ticket.admits(400)))
+  for (let i = 0; i < 2; i++) ask('', 600)
+  clock.advance(0)
+  nextRound()
+  assert.equal([ticket.admits(300), ticket.admits(301), growing.admits(300)], [true, false, false])
+  ticket.resetWhenIdle()
+  assert.not.ok(ticket.admits(300))
+})
+
+test('waiting requests begin in steps of the request queue, and a step ends with its time', () => {
+  const clock = new BusyClock()
+  const { limit } = scene(clock)
+  const stepEnds: number[] = []
+  for (let i = 0; i < 3; i++) limit.newTicket().wait(2, () => stepEnds.push(clock.queue.stepEndMs))
+  clock.lookMs = 5
+  clock.advance(20)
+  assert.is(new Set(stepEnds.filter(Number.isFinite)).size, 3)
+})
+
+test('a client waits only once, begins nothing meanwhile, and never waits after close', () => {
+  const { clock, limit, log } = scene()
+  const [ticket, closed, reset] = [limit.newTicket(), limit.newTicket(), limit.newTicket(HTTP)]
+  closed.close()
+  for (const other of [closed, reset]) other.wait(2, () => log.push('closed'))
+  reset.close()
+  for (const name of ['first', 'second']) ticket.wait(2, () => log.push(name))
+  assert.not.ok(ticket.admits(1))
+  clock.advance(0)
+  assert.equal([log, ticket.admits(1), limit.length, limit.waitingBytes], [['first'], true, 0, 0])
+})
+
+test('a request that has been admitted once cannot be refused, but the next one can', () => {
+  const { clock, limit, log } = scene()
+  const ticket = limit.newTicket(HTTP)
+  const wait = (): void => ticket.wait(2, (refusal) => log.push(refusal?.code ?? 'admitted'))
+  wait()
+  clock.advance(0)
+  wait()
+  assert.not.ok(ticket.refuse())
+  clock.advance(0)
+  ticket.resetWhenIdle()
+  wait()
+  assert.equal([ticket.refuse(), log], [true, ['admitted', 'admitted', 'BUSY']])
+})
+
+test('a request waits 2 s and 1 ms for each key or KiB, less its delay, and not long after its client has gone', () => {
+  for (const [keys, client, expectedMs] of [
+    [100, {}, 2100],
+    [100, { requestBytes: 500 * 1024 }, 2500],
+    [100, { delayMs: 2101 }, 0],
+    [3000, { gone: true }, HALF_CLOSE_MS],
+  ] as const) {
+    const { clock, limit, fill } = scene()
+    fill()
+    const sinceMs = clock.now()
+    let waitedMs: number | null = null
+    limit.newTicket({ ...HTTP, ...client }).run(keys, () => (waitedMs = clock.now() - sinceMs))
+    clock.advance(10_000)
+    assert.equal([waitedMs, limit.abandonedTotal], [expectedMs, Number('gone' in client)])
+  }
+})
+
+test('if the waiting requests have used up their memory, further ones are refused, but not smaller ones', () => {
   const { limit, log, ask, fill } = scene()
   fill()
-  for (const name of 'abcd') ask(name, 10, HTTP)
-  ask('resp', 10)
+  for (const name of 'abcd') ask(name, 2000, HTTP)
+  ask('resp', 2000)
+  ask('small', 2, HTTP)
   assert.equal([log, limit.isOverloaded], [['d BUSY'], true])
+})
+
+test('input is dropped if its waits since the last read add up to the grace period of a half-close', () => {
+  const { clock, limit, ask, holdRounds } = scene()
+  const nextRound = holdRounds()
+  const ticket = ask('', 600)
+  const drops = [1, 2].map(() => {
+    ticket.finish()
+    ticket.resetWhenIdle()
+    ticket.run(600, () => {})
+    clock.advance(HALF_CLOSE_MS / 2)
+    nextRound()
+    return ticket.dropsInput()
+  })
+  ticket.received()
+  assert.equal([drops, ticket.dropsInput(), limit.abandonedTotal], [[false, true], false, 1])
 })
 
 test('a wait of a second is an overload, which is logged once and ends 5 s after the wait', () => {
@@ -155,203 +291,6 @@ test('a wait of a second is an overload, which is logged once and ends 5 s after
   assert.equal([limit.isOverloaded, warnings.length], [true, 1])
   clock.advance(1)
   assert.not.ok(limit.isOverloaded)
-})
-
-test('a small request does not overtake one that waits for memory, unless that one is dropped', () => {
-  const { clock, log, ask } = scene()
-  ask('a', 3000)
-  const large = ask('large', 2000)
-  ask('small', 2)
-  clock.advance(1000)
-  assert.equal(log, ['a'])
-  large.close()
-  clock.advance(0)
-  assert.equal(log, ['a', 'small'])
-})
-
-test('waiting requests begin in steps of the request queue, and a step ends with its time', () => {
-  const clock = new BusyClock()
-  const { limit } = scene(clock)
-  const stepEnds: number[] = []
-  const add = mock.method(clock.queue, 'add')
-  for (let i = 0; i < 3; i++) limit.newTicket().wait(2, () => stepEnds.push(clock.queue.stepEndMs))
-  assert.is(add.mock.callCount(), 1)
-  clock.lookMs = 5
-  clock.advance(20)
-  assert.is(new Set(stepEnds.filter(Number.isFinite)).size, 3)
-})
-
-test('a client stalls after 100 ms without progress, and 1 ms more for every ten keys', () => {
-  const { clock, limit, occupy } = scene()
-  const [working] = occupy()
-  clock.advance(150)
-  working?.finish(working.begin(10))
-  const openAfter = (ms: number): boolean => {
-    clock.advance(ms)
-    return limit.isOpen
-  }
-  assert.equal([49, 1].map(openAfter), [false, true])
-  for (const keys of [1500, 1500]) limit.newTicket().begin(keys)
-  assert.equal([149, 1].map(openAfter), [false, true])
-  clock.advance(1000)
-  assert.is(clock.pending, 0, 'an idle limit has no timer')
-})
-
-test('a stalled client is active again when it begins more work, but not when it finishes some', () => {
-  const { clock, limit, occupy } = scene()
-  const tickets = occupy()
-  clock.advance(1000)
-  for (const keys of [300, 300, 299]) limit.newTicket().begin(keys)
-  for (const ticket of tickets) ticket.finish(1)
-  assert.ok(limit.isOpen)
-  for (const ticket of tickets) ticket.begin(300)
-  assert.not.ok(limit.isOpen)
-  clock.advance(1000)
-  assert.ok(limit.isOpen)
-})
-
-test('finishing a part releases only its memory, and never more than the client holds', () => {
-  const { clock, limit, fill } = scene()
-  const [ticket] = fill()
-  const fits = (keys: number): boolean[] => [limit.hasMemoryFor(keys), limit.hasMemoryFor(keys + 1)]
-  ticket?.finish(500)
-  assert.equal(fits(500), [true, false])
-  ticket?.finish()
-  ticket?.finish(500)
-  clock.advance(0)
-  assert.equal(fits(2000), [true, false])
-})
-
-test('the free key is not counted, and is gone once other work has begun', () => {
-  const { limit, occupy } = scene()
-  occupy()
-  const [light, heavy] = [limit.newTicket(), limit.newTicket()]
-  assert.equal([light.begin(0.5), light.admits(0.5), light.begin(0.5), light.admits(0.5)], [0, true, 0, false])
-  assert.equal([heavy.begin(2), heavy.admits(1)], [2, false])
-})
-
-test('a turn admits 300 keys or one larger request, while others wait', () => {
-  for (const [keys, during] of [
-    [2, 300],
-    [700, 700],
-  ] as const) {
-    const { clock, limit, ask } = scene()
-    const ticket = limit.newTicket()
-    const admitted: boolean[] = []
-    const note = (most: number) => admitted.push(ticket.admits(most), ticket.admits(most + 1))
-    ask('holds memory', 2000)
-    ticket.wait(keys, () => note(during))
-    ask('waits', 3000)
-    clock.advance(0)
-    note(300)
-    ticket.begin(100)
-    note(200)
-    assert.equal(admitted, [true, false, true, false, true, false])
-  }
-})
-
-test('the rest of a turn needs memory, and ends when the client rests or waits again', () => {
-  const ends: ((ticket: WorkTicket, limit: WorkLimit) => unknown)[] = [
-    (_, limit) => limit.newTicket().begin(3000),
-    (ticket) => ticket.rest(),
-    (ticket) => [ticket.wait(2, () => {}), ticket.close()],
-  ]
-  for (const end of ends) {
-    const { clock, limit, occupy } = scene()
-    const ticket = limit.newTicket()
-    ticket.wait(10, () => ticket.begin(200))
-    clock.advance(0)
-    occupy()
-    assert.equal([ticket.admits(100), ticket.admits(101)], [true, false])
-    end(ticket, limit)
-    assert.not.ok(ticket.admits(100))
-  }
-})
-
-test('a client waits only once, begins nothing meanwhile, and never waits after close', () => {
-  const { clock, limit, log } = scene()
-  const [ticket, closed] = [limit.newTicket(), limit.newTicket()]
-  closed.close()
-  closed.wait(2, () => log.push('closed'))
-  for (const name of ['first', 'second']) ticket.wait(2, () => log.push(name))
-  assert.not.ok(ticket.admits(1))
-  clock.advance(0)
-  assert.equal([log, ticket.admits(1)], [['first'], true])
-})
-
-test('a request that has had a turn cannot be refused, but the next one can', () => {
-  const { clock, limit, log } = scene()
-  const ticket = limit.newTicket(HTTP)
-  const wait = (): void => ticket.wait(2, (refusal) => log.push(refusal?.code ?? 'turn'))
-  assert.not.ok(ticket.refuse())
-  wait()
-  clock.advance(0)
-  wait()
-  assert.not.ok(ticket.refuse())
-  ticket.rest()
-  clock.advance(0)
-  ticket.rest()
-  wait()
-  assert.equal([ticket.refuse(), log], [true, ['turn', 'turn', 'BUSY']])
-})
-
-test('a client that rests while it waits gets no free key', () => {
-  const { clock, limit, fill } = scene()
-  const ticket = limit.newTicket()
-  ticket.begin(1)
-  ticket.wait(2, () => {})
-  ticket.rest()
-  clock.advance(0)
-  fill()
-  assert.not.ok(ticket.admits(1))
-})
-
-test('a request waits 2 s and 1 ms for each key or KiB, less its delay, and not long after its client has gone', () => {
-  for (const [keys, client, expectedMs] of [
-    [100, {}, 2100],
-    [100, { requestBytes: 500 * 1024 }, 2500],
-    [100, { delayMs: 2101 }, 0],
-    [3000, { gone: true }, HALF_CLOSE_MS],
-  ] as const) {
-    const { clock, limit, fill } = scene()
-    fill()
-    clock.advance(1000)
-    const sinceMs = clock.now()
-    let waitedMs: number | null = null
-    limit.newTicket({ ...HTTP, ...client }).run(keys, () => (waitedMs = clock.now() - sinceMs))
-    clock.advance(10_000)
-    assert.is(waitedMs, expectedMs)
-  }
-})
-
-test('a client counts while it waits or holds keys, even if it has stalled, and not after a refusal', () => {
-  const { clock, ask, fill } = scene()
-  const [stalled] = fill()
-  const tickets = [stalled, ask('waits', 10), ask('refused', 10, HTTP), ask('one key', 1)]
-  clock.advance(10_000)
-  const counted = tickets.map((ticket) => ticket?.isCounted)
-  assert.equal(counted, [true, true, false, false])
-})
-
-test('a huge request holds its share of the memory until it stalls, even after its client has gone', () => {
-  const { clock, limit } = scene()
-  const ticket = limit.newTicket()
-  assert.is(ticket.begin(100_000), 3000)
-  ticket.close()
-  clock.advance(449)
-  assert.ok(ticket.isCounted)
-  clock.advance(1)
-  assert.not.ok(ticket.isCounted)
-})
-
-test('the end of a free key is no progress, and new work does not make stalled keys active', () => {
-  const { clock, limit, occupy } = scene()
-  const tickets = occupy()
-  clock.advance(150)
-  for (const ticket of tickets) ticket.finish(0)
-  clock.advance(50)
-  for (const ticket of tickets) ticket.begin(2)
-  assert.ok(limit.isOpen)
 })
 
 test.run()

@@ -103,16 +103,31 @@ test('the reports of parallel writes overlap, and count once', () => {
 })
 
 test('the wait for locks is queue', () => {
-  assert.equal(
-    phases((cache, timing, done) => cache.transact([setOf(near, 'v', { timing }), setOf(far, 'v')], () => {}, done)),
-    [20, 20, 0, 0],
+  const { queueMs, forwardMs, waitedFor } = measure((cache, timing, done) =>
+    cache.transact([setOf(near, 'v', { timing }), setOf(far, 'v')], () => {}, done),
   )
+  assert.equal([Math.round(queueMs), Math.round(forwardMs), waitedFor], [20, 20, 'lock'])
+})
+
+test('another primary reports what a request has waited for', () => {
+  const { waitedFor } = measure((cache, timing, done) => {
+    cache.transact(
+      [setOf(near, 'v'), setOf(far, 'v')],
+      () => {},
+      () => {},
+    )
+    cache.execute(setOf(far, 'v', { ack, timing }), done)
+  })
+  assert.is(waitedFor, 'lock')
 })
 
 test('the wait for a failover is queue', () => {
   run.kill('jackdaw-1')
-  const { queueMs, durationMs } = measure((cache, timing, done) => cache.execute(getOf(far, { timing }), done))
+  const { queueMs, durationMs, waitedFor } = measure((cache, timing, done) =>
+    cache.execute(getOf(far, { timing }), done),
+  )
   assert.ok(queueMs > 0.7 * durationMs, `${queueMs} of ${durationMs} ms`)
+  assert.is(waitedFor, 'primary')
 })
 
 test.run()

@@ -153,6 +153,10 @@ export class FakeCache implements Cache {
     return false
   }
 
+  hasCaughtUp(): boolean {
+    return true
+  }
+
   keepsUnitOrder(): boolean {
     return false
   }

@@ -1,6 +1,7 @@
 /** A simulated cluster of a profile, for Redis clients without sockets. */
 import { AckMode } from '../../src/cache/operation.ts'
 import type { CommandContext } from '../../src/commands/command-context.ts'
+import type { ClientMemory } from '../../src/connections/client-memory.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { clientMemory } from './client-memory.ts'
@@ -26,6 +27,10 @@ export function commandsOf(instance: Instance): CommandContext {
   )
 }
 
+export function memoryOf({ node, clock }: Instance, totalBytes: number = 2 ** 26): ClientMemory {
+  return clientMemory({ totalBytes, hasCaughtUp: (sinceMs) => node.cache.hasCaughtUp(sinceMs) }, clock)
+}
+
 export class PipelineScene {
   readonly run: Cluster
 
@@ -46,7 +51,7 @@ export class PipelineScene {
 
   /** `totalBytes` is the memory for clients. */
   connect(instance: Instance, totalBytes: number = 2 ** 26): SimulatedConnection {
-    return new SimulatedConnection(commandsOf(instance), clientMemory({ totalBytes }, instance.clock))
+    return new SimulatedConnection(commandsOf(instance), memoryOf(instance, totalBytes))
   }
 
   /** Sends the commands at once, and returns their replies. */

@@ -86,7 +86,7 @@ export class SimulatedConnection implements Output {
     for (let begun = 0; begun < this.commandsPerTurn; begun++) {
       const command = this.#waiting[0]
       if (command === undefined) {
-        if (this.#dispatcher.idle) this.ticket.rest()
+        if (this.#dispatcher.idle) this.ticket.resetWhenIdle()
         return
       }
       const words = typeof command === 'string' ? command.split(' ') : command

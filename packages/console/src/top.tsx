@@ -194,6 +194,7 @@ function Slowest({ report: { slowest }, numbers }: Props): JSX.Element {
           memberColumn(numbers),
           { title: 'Took', class: 'num', cell: ({ durationMs }) => milliseconds(durationMs) },
           { title: 'Spent in', cell: (command) => <PhaseBar command={command} /> },
+          { title: 'Waited for', class: 'dim small', cell: ({ waitedFor }) => waitedFor },
         ]}
       />
       {slowest.length > 0 && (

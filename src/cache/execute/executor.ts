@@ -184,6 +184,7 @@ export class Executor {
     const logged = this.#disk.unlessDropped(changes, done)
     const finished = waitsForDisk ? this.#disk.join(confirmMs, logged) : logged
     if (ack === AckMode.Local || !asked) {
+      if (waitsForDisk && this.#disk.isOn) timing?.wait('disk')
       acknowledge()
       finished(null)
       return

@@ -37,7 +37,7 @@ export interface Write {
   readonly isCommit?: boolean
 }
 
-export type Delay = 'memory' | 'replica' | 'disk'
+export type Delay = 'write-memory' | 'new-replica' | 'disk'
 
 export interface Waiter {
   /** When the wait for a replica or the disk fails, by `Clock.now`. That for memory never does. */
@@ -82,15 +82,15 @@ export class WriteGate {
   /** What the write must `wait` for, if anything. May evict a few entries for a large write. */
   delayOf(write: Write | null): Delay | null {
     if (write === null) return null
-    if (this.#lacksMemory(write)) return 'memory'
-    if (this.#lacksReplica(write)) return 'replica'
+    if (this.#lacksMemory(write)) return 'write-memory'
+    if (this.#lacksReplica(write)) return 'new-replica'
     return this.#disk.delays && write !== this.#turn && write.isCommit !== true ? 'disk' : null
   }
 
   /** Calls `resume` or `fail` of the waiter, once. */
   wait(write: Write, delay: Delay, waiter: Waiter): void {
-    if (delay === 'memory') this.#waitForMemory(write, waiter)
-    else if (delay === 'replica') this.#waitForReplica(waiter)
+    if (delay === 'write-memory') this.#waitForMemory(write, waiter)
+    else if (delay === 'new-replica') this.#waitForReplica(waiter)
     else this.#waitForDisk(write, waiter)
   }
 

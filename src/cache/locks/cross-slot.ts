@@ -122,7 +122,7 @@ export class CrossSlotTransactions {
       )
       return
     }
-    request.timing?.enter('queue')
+    request.timing?.wait('lock')
     this.#queues.enter(request.keys, (sinceMs, endTurn) => {
       const done = (error: CacheError | null): void => {
         endTurn(error === null)
@@ -143,8 +143,8 @@ export class CrossSlotTransactions {
       )
       return
     }
-    request.timing?.enter('queue')
     const keys = this.#byPrimary(request.keys)
+    request.timing?.wait(keys === null ? 'primary' : 'lock')
     if (keys === null) {
       this.#retry(request, deadlineMs)
       return
@@ -174,11 +174,11 @@ export class CrossSlotTransactions {
     }
     // Check again that memory for the response is available, because other requests may have taken
     // that memory while the slots were being locked.
-    const { room, requester, done } = request
+    const { room, requester, timing, done } = request
     if (room?.take(UNKNOWN_BYTES) === false) {
       this.#unlockAll(attempt, keys.length)
       request.endTurn(false)
-      whenRoom(clock, { room, requester, fail: done }, UNKNOWN_BYTES, () => this.run(request))
+      whenRoom(clock, { room, requester, timing, fail: done }, UNKNOWN_BYTES, () => this.run(request))
       return
     }
     request.timing?.enter('execute')

@@ -14,7 +14,7 @@ import { ValueKind } from '../../model/item.ts'
 import type { EventCode } from '../../model/key-event.ts'
 import { encodeStamp } from '../../model/stamp-codec.ts'
 import { decodeTags, encodeTags } from '../../model/tags.ts'
-import type { Timing } from '../../model/timing.ts'
+import { type Timing, WAIT_REASONS } from '../../model/timing.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
 import {
   AckMode,
@@ -412,17 +412,21 @@ const MAX_PHASE_US = 0xffffffff
  * Appends to a response how long the request spent in each phase at the primary. Only requests that
  * were forwarded alone, not in a batch, get these durations.
  *
- *     u32 µs queue | u32 µs execute | u32 µs replicate
+ *     u32 µs queue | u32 µs execute | u32 µs replicate [| u8 index in `WAIT_REASONS`]
+ *
+ * Version 0.6.0 omits the last byte, and ignores it.
  */
 export function writeTiming(writer: ByteWriter, timing: Timing | null): ByteWriter {
   if (timing === null) return writer
-  const { queueMs, executeMs, replicateMs } = timing.update()
+  const { queueMs, executeMs, replicateMs, waitedFor } = timing.update()
   for (const ms of [queueMs, executeMs, replicateMs]) writer.u32(Math.min(Math.round(ms * 1000), MAX_PHASE_US))
-  return writer
+  return waitedFor === '' ? writer : writer.u8(WAIT_REASONS.indexOf(waitedFor))
 }
 
 export function readTiming(reader: ByteReader, timing: Timing | null): void {
-  if (reader.remaining >= TIMING_BYTES) timing?.addRemote(reader.u32() / 1000, reader.u32() / 1000, reader.u32() / 1000)
+  if (timing === null || reader.remaining < TIMING_BYTES) return
+  const ms = (): number => reader.u32() / 1000
+  timing.addRemote(ms(), ms(), ms(), reader.remaining > 0 ? WAIT_REASONS[reader.u8()] : undefined)
 }
 
 /** Decodes the error that follows `ResponseStatus.Error`. */

@@ -237,8 +237,7 @@ export class Dispatcher {
    */
   refuse(error: string, command: ResolvedCommand | null = null): boolean {
     if (!this.idle || !this.#pipeline.hasTurn(1)) return false
-    const { ticket } = this.#output
-    ticket.finish(ticket.begin(1))
+    this.#output.ticket.charge(1)
     this.#lastWasCheap = false
     this.#queue?.abort()
     this.#session.answering = command
@@ -309,8 +308,7 @@ export class Dispatcher {
         (action as OneOperation).needsTime === true ? this.#cache.nowMs : 0,
       )
     })
-    const { ticket } = this.#output
-    if (executed > 0) ticket.finish(ticket.begin(workOfBatch(executed)))
+    if (executed > 0) this.#output.ticket.charge(workOfBatch(executed))
     let writes = false
     for (let i = 0; i < executed; ) {
       const command = batch.commandOf(i)

@@ -144,10 +144,13 @@ export class Pipeline implements RequestOwner {
     )
   }
 
-  /** Whether the work limit admits a command for `keys` now. If not, the client joins its queue. */
+  /**
+   * Whether the work limit admits a command for `keys` now. If not, the client joins a queue, but
+   * only once its earlier commands have finished: until then, they make it look larger than it is.
+   */
   hasTurn(keys: number): boolean {
     if (this.#ticket.admits(keys)) return true
-    this.#ticket.wait(keys, (refusal) => this.#output.onTurn(refusal))
+    if (this.idle) this.#ticket.wait(keys, (refusal) => this.#output.onTurn(refusal))
     return false
   }
 
@@ -197,9 +200,11 @@ export class Pipeline implements RequestOwner {
   admit(request: InFlightRequest, command: ResolvedCommand, args: Arguments, isTimed: boolean): void {
     request.command = command
     request.args = args
-    request.isTimed = isTimed
+    const waitMs = this.#ticket.takeWaitMs()
+    request.isTimed = isTimed || waitMs > 0
     request.startedMs = this.#commandStats.startedMs
     request.timing.start(isTimed ? undefined : request.startedMs)
+    if (waitMs > 0) request.timing.waited('work-limit', waitMs)
     const { tracking } = this.#session
     if (tracking === null) return
     request.read = tracking.begin()
@@ -431,7 +436,8 @@ export class Pipeline implements RequestOwner {
     const isOne = command.action.kind === 'one'
     const durationMs =
       isOne && isLate ? this.#commandStats.countLate(command.id, request.startedMs) : timing.update().durationMs
-    if (durationMs < this.#trace.thresholdMs || this.#closed) return
+    // The statistics of commands omit a wait before the start, but the slow log includes it.
+    if (Math.max(durationMs, timing.durationMs) < this.#trace.thresholdMs || this.#closed) return
     const keyAt = isOne ? 0 : keyAfter(command.row, args, 0)
     let key = keyAt === 0 ? null : args.bytes(keyAt)
     if (isOne) key = isLate ? request.key : clientKey(request.operation.keyBytes())

@@ -90,6 +90,8 @@ export interface SlowCommand {
   readonly forwardMs: number
   readonly executeMs: number
   readonly replicateMs: number
+  /** The reason of the longest wait, or an empty string. */
+  readonly waitedFor: string
 }
 
 export type RefusedClient = Pick<ClientGroup, 'host' | 'name'>

@@ -133,6 +133,7 @@ class InterceptedCall extends ServerInterceptingCall implements AuthorizedCall {
   }
 
   override sendMessage(message: unknown, callback: () => void): void {
+    if (!this.#isResponseStream) this.ticket?.finish()
     if (this.#ended) return
     this.#sending = true
     super.sendMessage(message, () => {
@@ -144,14 +145,12 @@ class InterceptedCall extends ServerInterceptingCall implements AuthorizedCall {
       this.#memory.startRead()
     })
     this.#memory.reportOutput()
-    if (this.#isResponseStream) return
-    this.room?.release()
-    this.ticket?.finish()
+    if (!this.#isResponseStream) this.room?.release()
   }
 
   override sendStatus(sent: Status): void {
-    if (this.#ended) return
     this.ticket?.finish()
+    if (this.#ended) return
     this.#end(sent.code)
     if (sent.code !== status.OK) this.#reportRefusal(sent)
     super.sendStatus(sent)

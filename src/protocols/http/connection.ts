@@ -23,7 +23,7 @@ import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import { rethrowIfFatal } from '../../requests/error-boundary.ts'
-import type { RefusableClient, WorkTicket } from '../../requests/work-limit.ts'
+import { ABANDONED, type RefusableClient, type WorkTicket } from '../../requests/work-limit.ts'
 import { errorResponse } from './error-response.ts'
 import { RequestParser } from './wire/parser.ts'
 import type { HttpRequest } from './wire/request.ts'
@@ -231,6 +231,7 @@ export class HttpConnection implements FlowConnection, ResponseSink, RefusableCl
    * written before and after it, which turns a plain string into JSON without another copy.
    */
   respond(status: number, type: string | null, body: Buffer, quote: string = ''): void {
+    this.ticket.finish()
     if (this.#state !== 'serving' || this.#stream !== null) return
     const typeLines = type === null ? '' : contentTypeLines(type)
     const lengthLine = status === 204 || status === 304 ? '' : `content-length: ${body.length + 2 * quote.length}\r\n`
@@ -419,7 +420,11 @@ export class HttpConnection implements FlowConnection, ResponseSink, RefusableCl
         this.#flow.yield()
         return
       }
-      if (this.#isPipelined && !this.#flow.takeTurn()) return
+      if (this.#isPipelined && this.#inputEnded && this.ticket.dropsInput()) {
+        this.#endWith(ABANDONED)
+        return
+      }
+      if (this.#isPipelined && !this.#flow.admitNext()) return
       this.#isPipelined = false
       if (this.#input.length === 0) this.#setInput(this.#flow.waiting.shift() ?? NO_BYTES)
       if (parser.requestBytes === 0) this.#requestSinceMs = this.#activeMs
@@ -505,7 +510,7 @@ export class HttpConnection implements FlowConnection, ResponseSink, RefusableCl
     this.#parser.next()
     this.#state = 'head'
     this.#isPipelined = this.#inputBytes > 0
-    if (!this.#isPipelined) this.ticket.rest()
+    if (!this.#isPipelined) this.ticket.resetWhenIdle()
   }
 
   /**
@@ -514,6 +519,10 @@ export class HttpConnection implements FlowConnection, ResponseSink, RefusableCl
    */
   #refuse(error: CacheError): void {
     this.#context.counters.malformedTotal++
+    this.#endWith(error)
+  }
+
+  #endWith(error: CacheError): void {
     if (this.#state !== 'discarding') this.#context.output.append(this, errorResponse(error), NO_BYTES)
     this.#body.release()
     this.#end()

@@ -53,10 +53,21 @@ const PUBLIC_NAME =
   'protected mode: without a password, this member is not served under a public name. Use localhost or an IP address, ' +
   'set a password (--password-file or --acl-file), or allow all clients with --protected-mode=off'
 
+/**
+ * What a request counts for in the work limit (`requests/work-limit.ts`):
+ *
+ * - `constant`: it uses at most one key, and never waits.
+ * - A function returns an upper bound for the keys in the body. The handler is called once the
+ *   limit has admitted them.
+ * - `each step`: it runs commands, or requests to all members, and the limit admits each of them.
+ */
+export type RouteWork = 'constant' | 'each step' | ((body: Buffer) => number)
+
 /** The fields of a route that an `Exchange` needs to check a request and call its handler. */
 export interface ServedRoute extends CheckedRoute {
   /** The part of the path before its parameter. */
   readonly prefix: string
+  readonly work: RouteWork
   readonly handle: (exchange: Exchange, body: Buffer) => void | Promise<void>
 }
 
@@ -182,11 +193,17 @@ export class Exchange implements Requester {
         const database = this.#query.text(DATABASE.name)
         if (database !== null) this.#cache = this.cache.select(DATABASE.parse(database))
       }
-      const handling = route.handle(this, bodyOf(route, this.request, body))
-      if (handling instanceof Promise) handling.catch((error) => this.fail(error))
+      const content = bodyOf(route, this.request, body)
+      if (typeof route.work !== 'function') this.#callRoute(content)
+      else this.cache.inTurn(route.work(content), () => this.#callRoute(content))
     } catch (error) {
       this.fail(error)
     }
+  }
+
+  #callRoute(body: Buffer): void {
+    const handling = this.#served.handle(this, body)
+    if (handling instanceof Promise) handling.catch((error) => this.fail(error))
   }
 
   get #served(): ServedRoute {

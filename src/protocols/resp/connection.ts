@@ -24,12 +24,12 @@ import { certificateName } from '../../connections/client-tls.ts'
 import { isRequestLate, LINGER_MS, STOP_LINGER_MS } from '../../connections/request-timeout.ts'
 import type { Room } from '../../connections/room-queue.ts'
 import { type SocketReader, sentBytes } from '../../connections/shared-read-buffer.ts'
-import { type FlowConnection, SocketFlow } from '../../connections/socket-flow.ts'
+import { FEW_KEYS, type FlowConnection, SocketFlow } from '../../connections/socket-flow.ts'
 import { formatAddress } from '../../lib/address.ts'
 import { buffers } from '../../lib/buffer-pool.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
-import type { WorkTicket } from '../../requests/work-limit.ts'
+import { ABANDONED, type WorkTicket } from '../../requests/work-limit.ts'
 import { movingAddressFor } from './moving-address.ts'
 import type { ParsedBatch } from './parsed-batch.ts'
 import { type BufferUser, type ReplyBufferPool, SLAB_BYTES } from './reply-buffer-pool.ts'
@@ -86,8 +86,6 @@ const MAX_WAITING_INPUT_BYTES = 64 * 1024
  */
 const MAX_HELD_MESSAGE_BYTES = 1024 * 1024
 const MESSAGE_OVERHEAD_BYTES = 200
-/** With more arguments or queued commands, a request may have to wait for its turn to be read. */
-const FEW_KEYS = 16
 /** Minimum interval between two log messages about clients that send HTTP. */
 const CROSS_PROTOCOL_LOG_MS = 60_000
 
@@ -123,6 +121,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
    * True while a parsed command cannot start, for example because earlier commands are in progress.
    */
   #commandWaiting = false
+  /** Since when that command has waited for this member, by `Clock.now`. */
+  #waitingSinceMs = 0
   /** Backpressure: true while execution is stopped because the client does not read its replies. */
   #throttled = false
   /**
@@ -291,7 +291,14 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   onTurn(): void {
+    this.#dropIfAbandoned()
     this.#work()
+  }
+
+  /** A close looks like a half-close, so the client gets an error if its input is dropped. */
+  #dropIfAbandoned(waitedMs?: number): void {
+    if (this.#inputEnded && this.#commandWaiting && this.ticket.dropsInput(waitedMs))
+      this.#refuse(`TRYAGAIN ${ABANDONED.message}`)
   }
 
   end(): void {
@@ -565,12 +572,14 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#inputEnded = true
     this.session.gone = true
     if (this.#dispatcher.waitsForKeys) this.destroy()
+    else if (!this.#throttled) this.#dropIfAbandoned(this.#context.clock.now() - this.#waitingSinceMs)
     this.#work()
   }
 
   #onDrain(): void {
     this.#throttled = false
     this.#pushedBytes = 0
+    this.#waitingSinceMs = this.#context.clock.cachedNow()
     this.#work(true)
   }
 
@@ -635,6 +644,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
         continue
       }
       if (!this.#commandWaiting) {
+        this.#waitingSinceMs = this.#context.commandStats.startedMs
         const found = source.next()
         if (found === NEEDS_MORE) {
           const waiting = this.#flow.waiting.shift()
@@ -664,7 +674,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   /** Called when all input has been parsed, and no command is in progress. */
   #rest(): void {
     this.#dispatcher.release()
-    this.ticket.rest()
+    this.ticket.resetWhenIdle()
   }
 
   /**

@@ -28,6 +28,7 @@ import { Timing } from '../../model/timing.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
 import { ErrorBoundary } from '../../requests/error-boundary.ts'
 import type { UserCache } from '../../requests/user-cache.ts'
+import { ABANDONED } from '../../requests/work-limit.ts'
 import { TextCommand } from './command-parser.ts'
 import { appendEscaped, appendJson } from './escape.ts'
 import { LineReader } from './line-reader.ts'
@@ -316,7 +317,12 @@ export class TextSession implements FlowConnection, Requester {
     if (!continues) this.#flow.slice.begin(this.#sinceMs)
     let more = false
     while (!more && this.#state === 'open' && !this.#stopped) {
-      if (this.#reader.hasInput && !this.#flow.takeTurn()) break
+      if (this.#reader.hasInput && this.#inputEnded && this.#flow.ticket.dropsInput()) {
+        this.#fail(ABANDONED)
+        this.#state = 'ending'
+        break
+      }
+      if (this.#reader.hasInput && !this.#flow.admitNext()) break
       const result = this.#reader.next()
       if (result === 'more') {
         const waiting = this.#flow.waiting.shift()
@@ -334,7 +340,7 @@ export class TextSession implements FlowConnection, Requester {
       if (this.#flow.slice.overNow(this.#sinceMs)) this.#flow.yield()
     }
     this.#working = false
-    if (more) this.#flow.ticket.rest()
+    if (more) this.#flow.ticket.resetWhenIdle()
     if (more && this.#inputEnded && this.#state === 'open') this.#state = 'ending'
     if (this.#state === 'ending' && !this.#commandInProgress) {
       this.#finish()
@@ -559,7 +565,8 @@ export class TextSession implements FlowConnection, Requester {
     const now = clock.now()
     this.requests++
     counters.count(this.#command.name, (now - this.#sinceMs) / 1000)
-    if (now - this.#sinceMs >= requests.thresholdMs) this.#report(now)
+    const waitMs = this.#flow.ticket.takeWaitMs()
+    if (now - this.#sinceMs + waitMs >= requests.thresholdMs) this.#report(now, waitMs)
     this.#operation.timing = null
     this.#sinceMs = this.#activeMs = now
     this.#commandInProgress = false
@@ -571,7 +578,7 @@ export class TextSession implements FlowConnection, Requester {
     this.#work()
   }
 
-  #report(nowMs: number): void {
+  #report(nowMs: number, waitMs: number): void {
     const operation = this.#operation
     const isKeyCommand = operation.timing !== null
     this.#context.requests.add({
@@ -579,7 +586,7 @@ export class TextSession implements FlowConnection, Requester {
       command: this.#command.name,
       key: isKeyCommand ? clientKey(operation.keyBytes()) : null,
       clientAddress: this.#login.address,
-      timing: (operation.timing ?? this.#timing.start(this.#sinceMs)).update(nowMs),
+      timing: (operation.timing ?? this.#timing.start(this.#sinceMs)).update(nowMs).waited('work-limit', waitMs),
     })
   }
 

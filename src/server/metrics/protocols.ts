@@ -12,7 +12,7 @@ import type { TlsStats } from '../protocol-tls.ts'
 
 export interface ProtocolStats {
   readonly clients: { readonly inputBytes: number; readonly waiting: number; readonly evictedTotal: number }
-  readonly work: { readonly length: number; readonly isOverloaded: boolean }
+  readonly work: { readonly length: number; readonly isOverloaded: boolean; readonly abandonedTotal: number }
   readonly http: HttpStats
   readonly resp: RespStats
   readonly text: TextStats
@@ -173,6 +173,11 @@ export function registerProtocolMetrics(
     'jackdaw_overloaded',
     '1 if the work limit has refused a request in the last 5 s, or has delayed one for a second.',
     () => Number(read().work.isOverloaded),
+  )
+  counter(
+    'clients_abandoned_total',
+    'Connections whose waiting requests were dropped because the client had closed its side.',
+    () => read().work.abandonedTotal,
   )
   counter(
     'clients_evicted_total',

@@ -292,7 +292,7 @@ test('a new replica is asked only about the slots that need it, and a script may
   const list = writeOf([operationOf(Op.Append, 'k', 'v', { ack: AckMode.Replica })], [1, 2])
   const writes = [list, script([1, 2], AckMode.All), script([1], AckMode.All), script([2], AckMode.Local)]
   const delays = writes.map((write) => gate.delayOf(write))
-  assert.equal(delays, ['replica', 'replica', null, null])
+  assert.equal(delays, ['new-replica', 'new-replica', null, null])
   assert.equal(asked, ['2 k false', '2 s true'])
   assert.equal([gate.isOpen(2, 1, AckMode.Local), gate.isOpen(2, 1, AckMode.Replica)], [true, false])
 })
@@ -372,7 +372,7 @@ function lockScene() {
   const sizes: number[] = []
   let delays = false
   const gate = {
-    delayOf: (write: Write | null) => (delays && write !== null && sizes.push(write.bytes) ? 'replica' : null),
+    delayOf: (write: Write | null) => (delays && write !== null && sizes.push(write.bytes) ? 'new-replica' : null),
     wait: (write: Write, _: string, waiter: Waiter) => waiting.push([write, waiter]),
   }
   const router = { admission: (slot: number) => member.admission(slot), retryQueued() {} }

@@ -269,12 +269,15 @@ test('an operation of another member waits for half of the time limit while the 
   assert.equal(late, { outcome: 'hit v', times: 1 })
 })
 
-test('at most 20,000 operations wait, and the next one fails with BUSY', () => {
+test('if 20,000 operations wait, those of other members are refused, but not those of clients', () => {
   const { a, clock } = trio()
   a.otherwise = null
   const asked = Array.from({ length: 20_000 }, (_, i) => a.get(`k${i}`))
   assert.ok(asked.every(({ outcome }) => outcome === 'pending'))
-  assert.equal(a.get('one more'), { outcome: 'BUSY', times: 1 })
+  asked.push(a.get('one more'))
+  const body = encodeRequest(CallKind.OPERATION, [operationOf(Op.Get, 'k')], slotOf(Buffer.from('k')), TIMEOUT_MS)
+  a.handlers.get(CallKind.OPERATION)?.({ name: 'b' } as PeerIdentity, body, () => {})
+  assert.is(a.counters.queued, 20_001)
   a.otherwise = 'here'
   a.router.retryQueued()
   assert.ok(asked.every(({ outcome, times }) => outcome === 'miss' && times === 1))

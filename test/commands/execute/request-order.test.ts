@@ -5,6 +5,7 @@ import type { Cache } from '../../../src/cache/cache.ts'
 import { Op, type Operation, type Outcome, Result } from '../../../src/cache/operation.ts'
 import { type OrderedCommand, RequestOrder } from '../../../src/commands/execute/request-order.ts'
 import type { Done } from '../../../src/model/errors.ts'
+import { Timing } from '../../../src/model/timing.ts'
 import { BusyClock } from '../../support/busy-clock.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { operationOf } from '../../support/operations.ts'
@@ -25,7 +26,16 @@ function scene(size: number) {
   } as unknown as Cache
   const order = new RequestOrder({ cache, clock: new FakeClock(), server: { pause: null } })
   const command = (...operations: Operation[]): void => {
-    order.begin({ room: {}, lane: null, moreLanes: null, isFinished: false } as OrderedCommand, true)
+    order.begin(
+      {
+        room: {},
+        timing: new Timing(new FakeClock()),
+        lane: null,
+        moreLanes: null,
+        isFinished: false,
+      } as OrderedCommand,
+      true,
+    )
     order.expect(operations.length)
     for (const operation of operations) order.execute(operation, () => {})
   }
@@ -67,7 +77,13 @@ test('waiting requests continue in the request queue once their time slice is ov
   } as unknown as Cache
   const order = new RequestOrder({ cache, clock, server: { pause: null } })
   for (const count of [1, 3]) {
-    const command = { room: {}, lane: null, moreLanes: null, isFinished: false } as OrderedCommand
+    const command = {
+      room: {},
+      timing: new Timing(new FakeClock()),
+      lane: null,
+      moreLanes: null,
+      isFinished: false,
+    } as OrderedCommand
     order.begin(command, true)
     order.expect(count)
     for (let i = 0; i < count; i++)

@@ -35,7 +35,7 @@ async function scene() {
       clock.advance(0)
       return condition()
     }, what)
-  const hasFree = (): boolean => work.hasMemoryFor(BUDGET_KEYS)
+  const hasFree = (): boolean => work.heldKeys === 0
   /** Sends EXEC while other clients have the memory. The result ends their work. */
   const execBehindOther = async (): Promise<() => void> => {
     const others = [work.newTicket(), work.newTicket()]
@@ -88,7 +88,7 @@ for (const end of ['its next step', 'a timeout']) {
     await reach(() => waits.length > 0, 'the execution')
     await disconnect()
     assert.not(hasFree())
-    if (end === 'a timeout') clock.advance(1000)
+    if (end === 'a timeout') clock.advance(5000)
     else waits[0]?.(0)
     assert.ok(hasFree())
   })

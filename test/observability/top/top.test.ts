@@ -146,7 +146,7 @@ test('clients are grouped over all members, with the requests of closed connecti
 
 test('the slowest recent commands of all members are listed, one for each burst, without values', () => {
   const { members, all, report } = started()
-  const phases = { queueMs: 1, forwardMs: 2, executeMs: 3, replicateMs: 4 }
+  const phases = { queueMs: 1, forwardMs: 2, executeMs: 3, replicateMs: 4, waitedFor: 'lock' }
   const request = {
     protocol: 'resp',
     command: 'SET',

@@ -133,7 +133,7 @@ export function listKeys(
   const { clock } = session
   const startMs = clock.now()
   const keys = new KeyList(options.query.values)
-  const scan = scanWithRoom(cache, options.query, session.room, () => keys.bytes)
+  const scan = scanWithRoom(cache, options.query, session.room, session.timing, () => keys.bytes)
   const gather = gatherer(keys, session.user, options)
 
   function end(error: CacheError | null): void {

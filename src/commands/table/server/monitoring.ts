@@ -141,6 +141,7 @@ function explainSlow(call: Call): void {
       'forwarded-to': forwardedTo || null,
       'duration-us': durationMs * 1000,
       'queue-us': phases.queueMs * 1000,
+      'waited-for': phases.waitedFor || null,
       'forward-us': phases.forwardMs * 1000,
       'execute-us': phases.executeMs * 1000,
       'replicate-us': phases.replicateMs * 1000,

@@ -23,7 +23,7 @@ import { formatAddress } from '../../../lib/address.ts'
 import { TimeSlice } from '../../../lib/time-slice.ts'
 import type { CacheError } from '../../../model/errors.ts'
 import { OPEN_BRACKET } from '../../../requests/json-scanner.ts'
-import type { WorkTicket } from '../../../requests/work-limit.ts'
+import { ABANDONED, PORTION_KEYS, type WorkTicket } from '../../../requests/work-limit.ts'
 import type { HttpConnection } from '../connection.ts'
 import type { Exchange } from '../exchange.ts'
 import { CommandReader } from './command-reader.ts'
@@ -68,6 +68,8 @@ export class CommandClient implements Output {
    * retried.
    */
   #commandWaiting = false
+  /** True if the client has gone during a long wait. Its remaining commands then get an error. */
+  #isAbandoned = false
   #working = false
   #scheduled = false
   /**
@@ -107,13 +109,14 @@ export class CommandClient implements Output {
   /** Executes the commands in `body` and responds, now or later. Throws `BODY_INVALID`. */
   serve(kind: RequestKind, body: Buffer, settings: RequestSettings): void {
     // A list waits before its first command, because it can be refused only as a whole.
-    if (kind === 'command' || !mayHaveSeveral(body) || this.ticket.admits(2)) this.#open(kind, body, settings)
+    const commands = kind === 'command' ? 1 : maxCommands(body)
+    if (commands === 1 || this.ticket.admits(commands)) this.#open(kind, body, settings)
     else {
       const turn = (refusal: CacheError | null): void => {
         if (refusal !== null) throw refusal
         this.#open(kind, body, settings)
       }
-      this.ticket.wait(2, this.#exchange.boundary.around(turn))
+      this.ticket.wait(commands, this.#exchange.boundary.around(turn))
     }
   }
 
@@ -152,6 +155,7 @@ export class CommandClient implements Output {
 
   onTurn(refusal: CacheError | null): void {
     if (refusal === null) {
+      this.#isAbandoned ||= this.#session.gone && this.ticket.dropsInput()
       this.#work()
       return
     }
@@ -232,9 +236,7 @@ export class CommandClient implements Output {
   #step(): boolean {
     const state = this.#state
     const hasBegun =
-      state === 'multi' || state === 'exec'
-        ? this.#dispatcher.execute(state === 'multi' ? MULTI : EXEC)
-        : this.#beginFromBody()
+      state === 'multi' || state === 'exec' ? this.#dispatch(state === 'multi' ? MULTI : EXEC) : this.#beginFromBody()
     if (!hasBegun || this.#state === 'closed' || state === 'commands') return hasBegun
     if (state === 'exec') this.#state = 'replies'
     else if (this.#response.dropSuccess()) this.#state = 'queueing'
@@ -256,7 +258,11 @@ export class CommandClient implements Output {
   #begin(args: Arguments): boolean {
     const command = this.#context.table.find(args)
     const refusal = command === undefined ? null : connectionRefusalOf(command, args)
-    return refusal === null ? this.#dispatcher.execute(args) : this.#dispatcher.refuse(refusal, command)
+    return refusal === null ? this.#dispatch(args) : this.#dispatcher.refuse(refusal, command)
+  }
+
+  #dispatch(args: Arguments): boolean {
+    return this.#isAbandoned ? this.#dispatcher.refuse(`TRYAGAIN ${ABANDONED.message}`) : this.#dispatcher.execute(args)
   }
 
   #yield(): void {
@@ -307,8 +313,10 @@ export class CommandClient implements Output {
   }
 }
 
-/** Whether a list of commands may have more than one, judging by its opening brackets. */
-function mayHaveSeveral(body: Buffer): boolean {
-  const firstCommand = body.indexOf(OPEN_BRACKET, body.indexOf(OPEN_BRACKET) + 1)
-  return body.includes(OPEN_BRACKET, firstCommand + 1)
+/** An upper bound for the commands in a list, from its opening brackets, up to one portion. */
+function maxCommands(body: Buffer): number {
+  let brackets = 0
+  for (let at = body.indexOf(OPEN_BRACKET); at !== -1 && brackets <= PORTION_KEYS; brackets++)
+    at = body.indexOf(OPEN_BRACKET, at + 1)
+  return Math.max(1, brackets - 1)
 }

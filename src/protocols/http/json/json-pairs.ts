@@ -14,6 +14,7 @@ import { hashOf } from '../../../lib/hash.ts'
 import { type Entry, ValueKind } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
 import {
+  BACKSLASH,
   CLOSE_BRACE,
   CLOSE_BRACKET,
   COLON,
@@ -84,14 +85,6 @@ export class PairReader {
   }
 
   /**
-   * An upper bound for the number of pairs in the body, from the commas that have not been read.
-   * O(commas).
-   */
-  get maxPairs(): number {
-    return this.requests.length + maxItems(this.#body, MAX_PAIRS, this.#scanner.at)
-  }
-
-  /**
    * Parses the next `pairs` pairs. Returns true at the end of the body. Throws `CacheError` if the
    * body is not JSON or exceeds a limit.
    */
@@ -159,6 +152,36 @@ export class PairReader {
     if (this.#scanner.peek() !== -1) throw this.#scanner.error('unexpected data after the object')
     return true
   }
+}
+
+/**
+ * Returns an upper bound for the pairs in a body, without validating it. Commas inside values count
+ * only after the pair that reaches `SLICE_BYTES`, so a few large documents are a small request.
+ */
+export function maxPairs(body: Buffer): number {
+  if (!body.includes(COMMA)) return 1
+  let pairs = 1
+  for (let at = 0, depth = 0; at < body.length; at++) {
+    const byte = body[at]
+    if (byte === QUOTE) at = endOfString(body, at)
+    else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) depth++
+    else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) depth--
+    else if (byte === COMMA && depth === 1) {
+      if (at > SLICE_BYTES) return pairs + maxItems(body, MAX_PAIRS, at + 1)
+      pairs++
+    }
+  }
+  return pairs
+}
+
+/** Returns the offset of the quote that ends the string at `at`, or the length of the body. */
+function endOfString(body: Buffer, at: number): number {
+  for (let end = body.indexOf(QUOTE, at + 1); end !== -1; end = body.indexOf(QUOTE, end + 1)) {
+    let backslashes = 0
+    while (body[end - 1 - backslashes] === BACKSLASH) backslashes++
+    if (backslashes % 2 === 0) return end
+  }
+  return body.length
 }
 
 /**

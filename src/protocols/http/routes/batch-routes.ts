@@ -16,16 +16,7 @@ import { MAX_KEYS, maxItems, readKeys } from '../json/json-pairs.ts'
 import { appendString, appendValue } from '../json/json-text.ts'
 import { JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
 import { ACK, DATABASE, MAX_STALE } from '../request/parameter.ts'
-import {
-  BODY_ERRORS,
-  CACHE_ERRORS,
-  type Handler,
-  PAIRS,
-  type Route,
-  type RouteBody,
-  type RouteParts,
-  WRITE_ERRORS,
-} from './route.ts'
+import { BODY_ERRORS, CACHE_ERRORS, PAIRS, type Route, type RouteBody, type RouteParts, WRITE_ERRORS } from './route.ts'
 
 export function batchRoutes(parts: RouteParts): Route[] {
   const { maxKeyBytes } = parts.cache.limits
@@ -54,7 +45,8 @@ export function batchRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: ['KEY_INVALID', 'MESSAGE_TOO_LARGE', ...BODY_ERRORS, ...CACHE_ERRORS],
-      handle: inTurn((exchange, sent) => getPairs(parts, exchange, sent)),
+      work: maxKeysOf,
+      handle: (exchange, sent) => getPairs(parts, exchange, sent),
     },
     {
       method: 'POST',
@@ -80,14 +72,14 @@ export function batchRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: ['KEY_INVALID', ...BODY_ERRORS, ...WRITE_ERRORS],
-      handle: inTurn((exchange, sent) => deleteKeys(maxKeyBytes, exchange, sent)),
+      work: maxKeysOf,
+      handle: (exchange, sent) => deleteKeys(maxKeyBytes, exchange, sent),
     },
   ]
 }
 
-/** Returns a handler that parses its list of keys only once the work limit has admitted it. */
-function inTurn(handle: (exchange: Exchange, body: Buffer) => void): Handler {
-  return (exchange, body) => exchange.cache.inTurn(maxItems(body, MAX_KEYS), () => handle(exchange, body))
+function maxKeysOf(body: Buffer): number {
+  return maxItems(body, MAX_KEYS)
 }
 
 function getPairs({ cache, outputBufferLimitBytes }: RouteParts, exchange: Exchange, body: Buffer): void {

@@ -200,6 +200,7 @@ export function clusterRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: [],
+      work: 'constant',
       handle: (exchange) => sendReport(parts, exchange),
     },
     {
@@ -235,6 +236,7 @@ export function clusterRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: BODY_ERRORS,
+      work: 'constant',
       handle: (exchange, body) => register(parts, exchange, body),
     },
     {
@@ -256,6 +258,7 @@ export function clusterRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: ['MEMBER_NOT_FOUND', 'TRY_AGAIN'],
+      work: 'constant',
       handle: (exchange) => unregister(parts, exchange),
     },
   ]

@@ -65,6 +65,7 @@ export function commandRoutes({ commands }: RouteParts): Route[] {
     tag: 'commands',
     parameters: [DATABASE, ACK, MAX_STALE, ENCODING],
     errors: BODY_ERRORS,
+    work: 'each step',
   } as const
   return [
     {

@@ -171,6 +171,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: [],
+      work: 'constant',
       handle: (exchange) => exchange.header('content-security-policy', POLICY).send(200, HTML_TYPE, PAGE),
     },
     {
@@ -197,6 +198,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: [],
+      work: 'constant',
       handle: (exchange) =>
         parts.overview(
           exchange.parameter(AFTER) ?? 0,
@@ -220,6 +222,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: CACHE_ERRORS,
+      work: 'each step',
       handle: (exchange) => {
         const after = exchange.parameter(cursor)
         const query = {
@@ -247,6 +250,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: CACHE_ERRORS,
+      work: 'constant',
       handle: async (exchange) => {
         const explanation = await exchange.cache.explain(exchange.key())
         exchange.send(200, JSON_TYPE, JSON.stringify(explanation))
@@ -271,6 +275,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: [],
+      work: 'constant',
       handle: (exchange) => {
         exchange.cache.requireAllKeys()
         parts.top(exchange.boundary.around((report) => exchange.send(200, JSON_TYPE, JSON.stringify(report))))
@@ -292,6 +297,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: ['INTERNAL'],
+      work: 'constant',
       handle: (exchange) => sendFile(exchange, folder),
     },
   ]

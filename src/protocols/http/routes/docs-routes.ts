@@ -119,6 +119,7 @@ export function docsRoutes(routes: readonly Route[], version: string): Route[] {
         },
       ],
       errors: [],
+      work: 'constant',
       handle: (exchange) => exchange.send(200, JSON_TYPE, document),
     },
     {
@@ -131,6 +132,7 @@ export function docsRoutes(routes: readonly Route[], version: string): Route[] {
       parameters: [],
       responses: [{ status: 200, description: 'The page.', contents: [page] }],
       errors: [],
+      work: 'constant',
       handle: (exchange) => exchange.header('content-security-policy', POLICY).send(200, HTML_TYPE, PAGE),
     },
     {
@@ -155,6 +157,7 @@ export function docsRoutes(routes: readonly Route[], version: string): Route[] {
         },
       ],
       errors: ['INTERNAL'],
+      work: 'constant',
       handle: (exchange) => sendFile(exchange, folder),
     },
   ]

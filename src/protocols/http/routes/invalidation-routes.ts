@@ -34,6 +34,7 @@ export const INVALIDATION_ROUTES: readonly Route[] = [
       },
     ],
     errors: ['KEY_INVALID', 'QUERY_INVALID', ...CHANGE_ERRORS],
+    work: 'each step',
     handle: (exchange) => invalidate(exchange),
   },
 ]

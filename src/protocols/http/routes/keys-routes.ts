@@ -68,6 +68,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: writeErrors,
+      work: 'constant',
       handle: (exchange, sent) => create(limits, record, exchange, sent),
     },
     {
@@ -80,6 +81,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       parameters: [key, DATABASE, MAX_STALE],
       responses: [{ status: 200, description: 'The key and the value.', contents: recordContents }],
       errors: ['KEY_NOT_FOUND', ...CACHE_ERRORS],
+      work: 'constant',
       handle: (exchange) => read(exchange, recordOf),
     },
     {
@@ -92,6 +94,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       parameters: [key, DATABASE, ACK],
       responses: [{ status: 204, description: 'The key no longer exists.', contents: [] }],
       errors: WRITE_ERRORS,
+      work: 'constant',
       handle: async (exchange) => {
         await remove(exchange)
         exchange.sendNothing(204)
@@ -124,6 +127,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: writeErrors,
+      work: 'constant',
       handle: (exchange, sent) => setBase64(limits, base64, exchange, sent),
     },
     {
@@ -136,6 +140,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       parameters: [key, DATABASE, MAX_STALE],
       responses: [{ status: 200, description: 'The value in base64.', contents: base64Contents }],
       errors: ['KEY_NOT_FOUND', ...CACHE_ERRORS],
+      work: 'constant',
       handle: (exchange) => read(exchange, base64Of),
     },
     {
@@ -160,6 +165,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: WRITE_ERRORS,
+      work: 'constant',
       handle: async (exchange) => {
         const { existed } = await remove(exchange)
         exchange.send(200, JSON_TYPE, `{"deleted":${existed}}`)

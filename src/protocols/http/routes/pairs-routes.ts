@@ -15,7 +15,7 @@ import { cursorAfter } from '../../../requests/search-cursor.ts'
 import { KEY_NOT_FOUND } from '../../../requests/user-cache.ts'
 import { errorObject } from '../error-response.ts'
 import type { Exchange } from '../exchange.ts'
-import { PairReader } from '../json/json-pairs.ts'
+import { maxPairs, PairReader } from '../json/json-pairs.ts'
 import { appendString } from '../json/json-text.ts'
 import { preferred } from '../request/accept.ts'
 import { JSON_FORM, JSON_TYPE, OCTETS_TYPE, TEXT_TYPE, VALUE_FORMS } from '../request/media-type.ts'
@@ -87,6 +87,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: ['KEY_NOT_FOUND', ...CACHE_ERRORS],
+      work: 'constant',
       handle: (exchange) => get(exchange),
     },
     {
@@ -114,6 +115,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: ['KEY_INVALID', 'VALUE_TOO_LARGE', 'OUT_OF_MEMORY', ...BODY_ERRORS, ...WRITE_ERRORS],
+      work: maxPairs,
       handle: (exchange, body) => set(parts, exchange, body),
     },
     {
@@ -139,6 +141,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: CACHE_ERRORS,
+      work: 'each step',
       handle: (exchange) => search(parts, cursor, exchange),
     },
     {
@@ -166,6 +169,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: CACHE_ERRORS,
+      work: 'each step',
       handle: (exchange) => all(parts, exchange),
     },
     {
@@ -186,6 +190,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: ['NOT_AN_INTEGER', 'OVERFLOW', 'WRONG_TYPE', 'OUT_OF_MEMORY', ...WRITE_ERRORS],
+      work: 'constant',
       handle: (exchange) => increment(exchange),
     },
   ]
@@ -211,10 +216,7 @@ function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   const ack = exchange.parameter(ACK) ?? exchange.cache.ack
   const tags = exchange.parameter(CACHE_TAG)
   if (body.length === 0) throw new CacheError('BODY_INVALID', 'the body is empty: send a JSON object of pairs')
-  const reader = new PairReader(body, ttlMs, cache.limits, ack, exchange)
-  // A single pair never waits, however many commas its value has.
-  if (reader.read(1)) setPairs(exchange, reader.requests, tags)
-  else exchange.cache.inTurn(reader.maxPairs, () => readAndSet(exchange, reader, tags))
+  readAndSet(exchange, new PairReader(body, ttlMs, cache.limits, ack, exchange), tags)
 }
 
 /** Parses the body in parts, each as a step of the request queue, and then sets the pairs. */

@@ -17,6 +17,7 @@ export function probeRoutes({ ready }: RouteParts): Route[] {
     parameters: [],
     responses: [{ status: 200, description: 'The member responds.', contents: [text('OK')] }],
     errors: [],
+    work: 'constant',
     handle: (exchange) => exchange.sendText(200, 'OK'),
   })
   const readiness = (path: '/ready' | '/v1/readiness', operationId: string): Route => ({
@@ -41,6 +42,7 @@ export function probeRoutes({ ready }: RouteParts): Route[] {
       },
     ],
     errors: [],
+    work: 'constant',
     handle: (exchange) => sendReadiness(exchange, ready),
   })
   return [

@@ -84,6 +84,7 @@ export function rawValueRoutes(parts: RouteParts): Route[] {
     },
     responses: [{ status: 200, description: 'The value was stored.', contents: [OK], headers: TAG }],
     errors: ['PRECONDITION_FAILED', 'VALUE_TOO_LARGE', 'OUT_OF_MEMORY', ...BODY_ERRORS, ...WRITE_ERRORS],
+    work: 'constant',
     handle: (exchange, body) => put(parts, exchange, body),
   })
   const flushRoute = (method: Method, operationId: string): Route => ({
@@ -113,6 +114,7 @@ export function rawValueRoutes(parts: RouteParts): Route[] {
       },
     ],
     errors: CHANGE_ERRORS,
+    work: 'each step',
     handle: (exchange) => flush(exchange),
   })
   return [
@@ -143,6 +145,7 @@ export function rawValueRoutes(parts: RouteParts): Route[] {
         { status: 304, description: 'The value has a version that `If-None-Match` lists.', contents: [], headers: TAG },
       ],
       errors: ['KEY_NOT_FOUND', 'PRECONDITION_FAILED', 'WRONG_TYPE', 'OUT_OF_MEMORY', ...CHANGE_ERRORS],
+      work: 'constant',
       handle: (exchange) => get(parts, exchange),
     },
     write('PUT', 'putValue', 'Sets a key to JSON or bytes', {
@@ -160,6 +163,7 @@ export function rawValueRoutes(parts: RouteParts): Route[] {
       parameters: [key, DATABASE, NEW_TTL, ACK, IF_MATCH, IF_NONE_MATCH],
       responses: [{ status: 204, description: 'The time to live was changed.', contents: [], headers: TAG }],
       errors: ['KEY_NOT_FOUND', 'PRECONDITION_FAILED', 'OUT_OF_MEMORY', ...WRITE_ERRORS],
+      work: 'constant',
       handle: (exchange) => expire(exchange),
     },
     {
@@ -171,6 +175,7 @@ export function rawValueRoutes(parts: RouteParts): Route[] {
       parameters: [key, DATABASE, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
       responses: [GONE],
       errors: ['PRECONDITION_FAILED', ...WRITE_ERRORS],
+      work: 'constant',
       handle: (exchange) => remove(exchange),
     },
     flushRoute('DELETE', 'flush'),

@@ -12,7 +12,7 @@ import type { Permission } from '../../../connections/client-login.ts'
 import type { ErrorCode } from '../../../model/errors.ts'
 import type { KeyWatches } from '../../../requests/key-watches.ts'
 import type { LeaseReads } from '../../../requests/lease-reads.ts'
-import type { Exchange } from '../exchange.ts'
+import type { Exchange, RouteWork } from '../exchange.ts'
 import type { HttpRoute } from '../http-stats.ts'
 import type { Parameter, Schema } from '../request/parameter.ts'
 
@@ -73,6 +73,7 @@ export interface Route {
    * errors that every route can return, and those of the route's parameters.
    */
   readonly errors: readonly ErrorCode[]
+  readonly work: RouteWork
   readonly handle: Handler
 }
 

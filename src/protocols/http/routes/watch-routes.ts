@@ -32,6 +32,7 @@ export function watchRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: ['TRY_AGAIN'],
+      work: 'constant',
       handle: (exchange) => watch(parts, exchange),
     },
   ]
