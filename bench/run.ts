@@ -23,6 +23,7 @@ import { measureCapacity } from './gateway/capacity.ts'
 import { measureNeighbours } from './gateway/neighbours.ts'
 import { measureOverload } from './gateway/overload.ts'
 import { measureRoutes } from './gateway/routes.ts'
+import { measureSmallRequests } from './gateway/small-requests.ts'
 import { measureHostile } from './hostile.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
 import { loadSection, scenarioSection } from './kubernetes.ts'
@@ -83,6 +84,10 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | null>>>
 
   async overload(plan) {
     return has('wrk') ? measureOverload(plan) : null
+  },
+
+  async small(plan) {
+    return has('wrk') && has('redis-benchmark') ? measureSmallRequests(plan) : null
   },
 
   async capacity(plan) {
@@ -167,7 +172,7 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   bench: { page: MAIN_PAGE, names: ['resp', 'http'] },
   'bench routes': { page: MAIN_PAGE, names: ['routes'] },
   'bench neighbours': { page: MAIN_PAGE, names: ['neighbours'] },
-  'bench overload': { page: MAIN_PAGE, names: ['overload'] },
+  'bench overload': { page: MAIN_PAGE, names: ['overload', 'small'] },
   'bench capacity': { page: 'docs/concepts/scaling.md', names: ['capacity'] },
   'bench aside': { page: MAIN_PAGE, names: ['aside'] },
   'bench paced': { page: MAIN_PAGE, names: ['paced'] },
