@@ -8,7 +8,8 @@
  *
  * Slow downloads can hold the budget for minutes. So smaller responses may overtake the queue, on a
  * reserve above the budget. Each takes at most half of what is left of that reserve, which leaves
- * room for still smaller ones.
+ * room for still smaller ones. A script or transaction may begin on the reserve too: its result is
+ * usually small, and a large one uses up the reserve until it has been read.
  *
  * Some responses would not fit even if all clients read their output. So one response at a time may
  * exceed the budget: either such an oversized response, or one of unknown size. This exception is
@@ -39,6 +40,11 @@ const CHECK_MS = 1000
 const MIN_READ_BYTES = 16 * 1024
 /** The reserve for responses that overtake the queue, as a fraction of the budget. */
 const RESERVE_SHARE = 1 / 8
+/**
+ * No response of unknown size overtakes while the budget is exceeded by this fraction. Lower: the
+ * forwarded parts of long lists exceed it, and scripts wait. Higher: the peak of memory rises.
+ */
+const EXCESS_SHARE = 1 / 3
 
 /** The part of `ClientAccount` that the queue uses. */
 interface Account {
@@ -211,7 +217,9 @@ export class RoomQueue {
     if ((isSmall && !room.isBehind) || this.#overdraft?.room === room) return true
     const { freeBytes } = this
     if (!isBlocked && bytes < freeBytes) return true
-    if (bytes !== UNKNOWN_BYTES && !room.isBehind && this.#overtake(room.account, bytes)) return true
+    const mayOvertake =
+      bytes !== UNKNOWN_BYTES || (room.bytes === 0 && -freeBytes < this.#memory.limits.totalBytes * EXCESS_SHARE)
+    if (mayOvertake && !room.isBehind && this.#overtake(room.account, bytes)) return true
     if (!mayOverdraw || this.#overdraft !== null || room.isBehind) return false
     if (bytes !== UNKNOWN_BYTES && bytes < freeBytes + this.#memory.outputBytes) return false
     this.#overdraft = { account: room.account, room, unreadBytes: 0 }
@@ -229,7 +237,7 @@ export class RoomQueue {
     }
     const totalBytes = (this.#overtakers.get(account) ?? 0) + bytes
     if (2 * totalBytes > leftBytes) return false
-    this.#overtakers.set(account, totalBytes)
+    this.#overtakers.set(account, bytes === UNKNOWN_BYTES ? Number.POSITIVE_INFINITY : totalBytes)
     return true
   }
 

@@ -82,15 +82,29 @@ test('one response at a time exceeds the budget, and others use the budget meanw
   assert.is(events(), 'b')
 })
 
-test('requests of unknown size pass a full budget, until one leaves a large response', () => {
+test('requests of unknown size pass a full budget, until large responses have taken the reserve and the overdraft', () => {
   const { a, b, c, d, events } = scene()
   a.ask(10 * MIB, UNKNOWN_BYTES)
   b.ask(100, UNKNOWN_BYTES)
-  c.ask(MIB, UNKNOWN_BYTES)
+  c.ask(2 * MIB, UNKNOWN_BYTES)
+  b.ask(MIB, UNKNOWN_BYTES)
   d.ask(100, UNKNOWN_BYTES)
-  assert.is(events(), 'a, b, c')
+  assert.is(events(), 'a, b, c, b')
   c.read()
   assert.is(events(), 'd')
+})
+
+test('a request of unknown size passes slow downloads, unless they exceed the budget by a third', () => {
+  for (const [excessMib, expected] of [
+    [3, 'a, b, c'],
+    [4, 'a, b'],
+  ] as const) {
+    const { a, b, c, events } = scene()
+    a.ask(40 * MIB)
+    b.ask((10 + excessMib) * MIB, 9 * MIB)
+    c.ask(100, UNKNOWN_BYTES)
+    assert.is(events(), expected)
+  }
 })
 
 test('a request gets its turn although input fills the budget', () => {
