@@ -225,6 +225,40 @@ for (const waitMs of [HALF_CLOSE_MS - 1, HALF_CLOSE_MS])
     }
   })
 
+test('a Redis client that closes after a long wait loses its input at once, and an HTTP list its rest', async () => {
+  const { stepped, servers, waiting, executed, release } = await saturated(20_000)
+  const words = ['MSET', ...Array(4000).fill('k')]
+  const body = JSON.stringify([['PING'], words, ['SET', 'a', '1']])
+  const [resp, http] = [connect(servers.ports.resp, '127.0.0.1'), connect(servers.ports.http, '127.0.0.1')]
+  try {
+    resp.write(`${words.join(' ')}\r\n`)
+    http.end(`POST /pipeline HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`)
+    await waiting(2)
+    await servers.ask(['http', 'GET /live'], 'app')
+    stepped.advance(HALF_CLOSE_MS)
+    resp.end().resume()
+    await until(() => resp.closed, 'the end of the connection')
+    release()
+    assert.match(await text(http), /\[\{"result":"PONG"\}(,\{"error":"TRYAGAIN [^"]*"\}){2}\]/)
+    assert.is(executed(), 0)
+  } finally {
+    await servers.close()
+  }
+})
+
+test('a connection that is never idle does not become a large request', async () => {
+  const { servers } = await saturated(20_000)
+  const socket = connect(servers.ports.resp, '127.0.0.1').setNoDelay()
+  try {
+    let replies = 0
+    socket.on('data', () => ++replies < 1500 && socket.write('ET k\r\nG')).write('GET k\r\nG')
+    await until(() => replies === 1500, 'the replies')
+  } finally {
+    socket.destroy()
+    await servers.close()
+  }
+})
+
 test('a waiting request is dropped when its connection is reset', async () => {
   const { servers, ask, waiting, executed, release } = await saturated()
   try {

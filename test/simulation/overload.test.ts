@@ -7,7 +7,7 @@ import { SimulatedConnection } from '../support/simulated-connection.ts'
 
 const test = suite('simulation: overload')
 
-/** 50 clients of one member each send 300 writes for another primary. */
+/** 50 clients of one member each write 300 keys, of all primaries. */
 function flooded(seed: number, fault: (scene: PipelineScene, primary: string) => void) {
   const scene = new PipelineScene('cache', seed)
   const [primary, member] = scene.membersFor('far')
@@ -15,7 +15,7 @@ function flooded(seed: number, fault: (scene: PipelineScene, primary: string) =>
   const connect = (): SimulatedConnection => new SimulatedConnection(commandsOf(member), memory)
   fault(scene, primary.name)
   const writers = Array.from({ length: 50 }, connect)
-  for (const writer of writers) writer.send(Array.from({ length: 300 }, (_, i) => `SET {far}${i} v`))
+  for (const writer of writers) writer.send([`MSET${Array.from({ length: 300 }, (_, i) => ` k${i} v`).join('')}`])
   const near = [...'abcdefghijklmnopqrstuvwxyz'].find((key) => scene.membersFor(key)[0] === member)
   const readMs = (keys: number): number => {
     const sinceMs = scene.run.clock.now()
@@ -28,17 +28,17 @@ function flooded(seed: number, fault: (scene: PipelineScene, primary: string) =>
 for (const seed of [1, 2]) {
   test(`seed ${seed}: a member forwards no more than a slow primary answers, and small reads pass`, () => {
     const { run, work, writers, readMs } = flooded(seed, (scene) => scene.setRoundTrip(40))
-    run.clock.advance(200)
-    assert.ok(work.heldKeys < 5000, `${work.heldKeys} keys in progress`)
+    run.clock.advance(30)
+    assert.ok(work.heldKeys < 10_000, `${work.heldKeys} keys in progress`)
     assert.ok(readMs(3) <= 1)
-    run.runUntil(() => writers.every(({ replies }) => replies.length === 300), 10_000, 'the writes')
+    run.runUntil(() => writers.every(({ replies }) => replies[0] === '+OK'), 10_000, 'the writes')
     run.close()
   })
 
   test(`seed ${seed}: writes that wait for a silent primary do not delay a read of their own size`, () => {
     const { run, work, readMs } = flooded(seed, (scene, primary) => scene.run.kill(primary, true))
     run.clock.advance(200)
-    assert.equal([work.length, readMs(300) <= 1], [0, true])
+    assert.equal([work.heldKeys, readMs(300) <= 1], [15_000, true])
     run.close()
   })
 }
