@@ -31,6 +31,7 @@ import { ConnectionGate } from './connection-gate.ts'
 import { Room, RoomQueue } from './room-queue.ts'
 import { type Ports, SendQueues } from './send-queues.ts'
 import { READ_BYTES } from './shared-read-buffer.ts'
+import { type BufferPool, ReceiveBuffer } from './socket-buffers.ts'
 
 /** The interface through which `ClientMemory` measures and closes a connection. */
 export interface MemoryClient {
@@ -119,6 +120,7 @@ export class ClientMemory {
   readonly limits: ClientMemoryLimits
   readonly rooms: RoomQueue
   readonly gate: ConnectionGate
+  readonly bufferPool: BufferPool
   readonly work: WorkLimit
   readonly #logger: Logger
   readonly #open = new Set<ClientAccount>()
@@ -157,6 +159,7 @@ export class ClientMemory {
     this.limits = limits
     this.#logger = logger
     this.rooms = new RoomQueue(this, clock, sendQueues)
+    this.bufferPool = { freeBytes: limits.totalBytes }
     this.gate = new ConnectionGate(limits.socketBytes ?? Number.POSITIVE_INFINITY, clock, logger)
     const { totalBytes, executionBytes = totalBytes, hasCaughtUp = () => true } = limits
     this.work = new WorkLimit({ executionBytes, waitingBytes: totalBytes * WAITING_SHARE, hasCaughtUp }, clock, logger)
@@ -357,6 +360,7 @@ export class ClientAccount {
   readonly client: MemoryClient
   readonly flow: InputFlow
   readonly #memory: ClientMemory
+  readonly #receiveBuffer: ReceiveBuffer
   /** The memory of requests that are incomplete, waiting or being executed. */
   inputBytes = 0
   /** The memory of responses and pushed messages that the client has not read. */
@@ -385,6 +389,7 @@ export class ClientAccount {
     this.#memory = memory
     this.client = client
     this.flow = flow
+    this.#receiveBuffer = new ReceiveBuffer(memory.bufferPool)
   }
 
   get bytes(): number {
@@ -426,6 +431,7 @@ export class ClientAccount {
   /** Must be called when the connection has closed. */
   close(): void {
     this.isClosed = true
+    this.#receiveBuffer.release()
     this.update(0, 0)
     this.#memory.rooms.closed(this)
     this.#memory.closed(this)
@@ -436,6 +442,7 @@ export class ClientAccount {
    * another one is closed during the call.
    */
   update(inputBytes: number, outputBytes: number, stateBytes: number = 0, responseBytes: number = 0): void {
+    if (!this.isClosed) this.#receiveBuffer.fit(this.flow.socket, inputBytes > 0)
     const responseDelta = responseBytes - this.responseBytes
     const inputDelta = inputBytes - this.inputBytes
     const outputDelta = outputBytes - this.outputBytes

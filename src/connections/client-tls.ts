@@ -11,10 +11,12 @@
  * between.
  */
 import type { Socket } from 'node:net'
+import type { Writable } from 'node:stream'
 import { createServer, type Server, TLSSocket } from 'node:tls'
 import type { Certificate } from '../lib/certificate.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
+import { resetOnClose } from './socket-buffers.ts'
 
 /** Receives a new connection. */
 export type Accept = (socket: Socket) => void
@@ -45,6 +47,9 @@ export interface ClientTlsOptions {
 const HANDSHAKE_MS = 30_000
 const HANDSHAKES_PER_TURN = 5
 const HANDSHAKE_RECORD = 0x16
+const PIECE_BYTES = 64 * 1024
+/** The encoding that streams give to a Buffer. */
+const RAW = 'buffer' as BufferEncoding
 
 export class ClientTls {
   readonly #options: ClientTlsOptions
@@ -78,9 +83,10 @@ export class ClientTls {
         socket.destroy()
         return
       }
-      // A TLS socket cannot send a TCP reset, so it is destroyed instead. The client can still tell
-      // that a response was aborted, because it gets no TLS `close_notify`.
-      socket.resetAndDestroy = () => socket.destroy()
+      // Node.js cannot reset a TLS socket. Where `resetOnClose` cannot either, the client can still
+      // tell that a response was aborted, because it gets no TLS `close_notify`.
+      socket.resetAndDestroy = () => resetOnClose(socket).destroy()
+      writeInPieces(socket)
       this.#accept(socket)
     })
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
@@ -168,6 +174,30 @@ export function certificateName(socket: Socket): string {
 /** Returns the handler for the new sockets of a port. Without TLS, that is `accept` itself. */
 export function protectedBy(tls: ClientTls | undefined, accept: Accept): Accept {
   return tls === undefined ? accept : tls.protect(accept)
+}
+
+/**
+ * Splits the large writes of a TLS socket, or of an HTTP/2 stream on one. Node.js would encrypt a
+ * whole write into one buffer, and keep that buffer until the connection closes.
+ */
+export function writeInPieces(socket: Writable): void {
+  const { _write: write, _writev: writev } = socket
+  socket._write = (chunk: Buffer | string, encoding, done) => {
+    if (chunk.length <= PIECE_BYTES) return write.call(socket, chunk, encoding, done)
+    const bytes = bytesOf({ chunk, encoding })
+    write.call(socket, bytes.subarray(0, PIECE_BYTES), RAW, (error) => {
+      if (error) done(error)
+      else socket._write(bytes.subarray(PIECE_BYTES), RAW, done)
+    })
+  }
+  socket._writev = (chunks, done) => {
+    if (chunks.reduce((sum, { chunk }) => sum + chunk.length, 0) <= PIECE_BYTES) writev?.call(socket, chunks, done)
+    else socket._write(Buffer.concat(chunks.map(bytesOf)), RAW, done)
+  }
+}
+
+function bytesOf({ chunk, encoding }: { chunk: Buffer | string; encoding: BufferEncoding }): Buffer {
+  return typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk
 }
 
 function contextOf({ cert, key, ca }: Certificate): {

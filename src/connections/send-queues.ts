@@ -1,9 +1,9 @@
 /**
  * Send queues: how many bytes the kernel still holds for each TCP connection.
  *
- * Linux takes more output only when a third of a socket's send buffer is free. That can be over a
- * megabyte, so the writes to a slow reader stand still for many seconds. Its send queue shrinks all
- * that time. Node.js has no call for it, so this module reads the tables of proc_net(5).
+ * Linux takes more output only when much of what it holds has been sent. So the writes to a slow
+ * reader can stand still for seconds, while its send queue shrinks. Node.js has no call for it, so
+ * this module reads the tables of proc_net(5).
  */
 import { readFile } from 'node:fs/promises'
 import type { Socket } from 'node:net'

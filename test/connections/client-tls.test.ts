@@ -203,12 +203,29 @@ test('a short reply over TLS uses no memory after it was sent', async () => {
   }
 })
 
+test('large writes arrive intact, and are encrypted piece by piece', async () => {
+  const parts = ['é'.repeat(100_000), Buffer.alloc(8_000_000, 'abc'), 'end']
+  let firstBytes = 0
+  const send = (socket: Socket): void => {
+    socket.write(parts[0] as string)
+    firstBytes = (socket as unknown as { _handle: { bytesWritten: number } })._handle.bytesWritten
+    for (const part of parts.slice(1)) socket.write(part)
+    socket.end()
+  }
+  await using server = createServer(protectedBy(tlsWith({}), send)).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const received = Buffer.concat(await secure((server.address() as AddressInfo).port).toArray())
+  assert.ok(received.toString() === parts.join(''))
+  assert.is(firstBytes, 64 * 1024)
+})
+
 test('a protocol server can abort a connection', async () => {
   const server = createServer(protectedBy(tlsWith({}), (socket) => socket.resetAndDestroy())).listen(0, '127.0.0.1')
   await once(server, 'listening')
   const client = secure((server.address() as AddressInfo).port).on('error', () => {})
   await until(() => client.closed, 'the connection to end')
   server.close()
+  if (process.platform === 'linux') assert.match(String(client.errored), /ECONNRESET|EPIPE/)
 })
 
 test('connections over the limit are closed before their handshake', async () => {

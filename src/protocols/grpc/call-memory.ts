@@ -10,7 +10,9 @@
  */
 import assert from 'node:assert/strict'
 import type { ServerHttp2Stream } from 'node:http2'
+import { TLSSocket } from 'node:tls'
 import { type ServerInterceptingCallInterface, status } from '@grpc/grpc-js'
+import { writeInPieces } from '../../connections/client-tls.ts'
 import type { Room } from '../../connections/room-queue.ts'
 import type { Reservation } from '../../lib/budget.ts'
 import { garbage } from '../../lib/garbage.ts'
@@ -41,6 +43,7 @@ const CANCELLED = { code: status.CANCELLED, details: 'the call has ended' }
  */
 interface CallInternals {
   readonly stream: ServerHttp2Stream
+  readonly decoder: { readonly readPartialMessage: Buffer[] }
   decompressMessage(message: Buffer, encoding: string): Buffer | Promise<Buffer>
 }
 
@@ -81,13 +84,15 @@ export class CallMemory implements RefusableClient {
    */
   constructor(call: ServerInterceptingCallInterface, connection: Connection | null, isStream: boolean) {
     const internals = call as unknown as CallInternals
-    assert('stream' in internals && 'decompressMessage' in internals, 'grpc-js has changed the members of a call')
+    const isKnown = 'stream' in internals && 'decompressMessage' in internals && internals.decoder.readPartialMessage
+    assert(isKnown, 'grpc-js has changed the members of a call')
     this.#call = call
     this.#stream = internals.stream
     this.#connection = connection
     this.#isStream = isStream
     this.room = connection?.newRoom() ?? null
     this.ticket = connection?.newTicket(this) ?? null
+    if (connection?.socket instanceof TLSSocket) writeInPieces(this.#stream)
     this.#countFrames()
     this.#countDecompressed(internals)
     this.#stream.once('close', () => {
@@ -148,6 +153,14 @@ export class CallMemory implements RefusableClient {
     this.#readBytes = 0
     this.#report(this.#inputBytes - readBytes, this.#outputBytes)
     this.#release()
+  }
+
+  /** Lets go of the received frames of a large request, because its connection was evicted. */
+  dropFrames(): void {
+    this.#stream.removeAllListeners('data')
+    this.#stream.read(this.#stream.readableLength)
+    const { decoder } = this.#call as unknown as CallInternals
+    decoder.readPartialMessage.length = 0
   }
 
   /**
@@ -217,6 +230,7 @@ export class CallMemory implements RefusableClient {
   #admit(firstFrame: Buffer): void {
     const bytes = firstFrame.length < PREFIX_BYTES ? 0 : firstFrame.readUInt32BE(1)
     if (bytes <= STREAM_WINDOW_BYTES || this.#connection === null) return
+    this.#connection.largeCalls.add(this)
     this.#paused = true
     this.#stream.pause()
     this.#reserve(bytes, () => {
@@ -237,6 +251,7 @@ export class CallMemory implements RefusableClient {
     this.#reservation = null
     if (reservation === null) return
     this.#connection?.uploads.delete(this)
+    this.#connection?.largeCalls.delete(this)
     this.#connection?.budget.release(reservation)
   }
 

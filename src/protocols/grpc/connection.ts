@@ -13,8 +13,10 @@ import { ClientLogin, type ClientLoginParts } from '../../connections/client-log
 import type { ClientAccount, ClientMemory, InputFlow, MemoryClient } from '../../connections/client-memory.ts'
 import type { Room } from '../../connections/room-queue.ts'
 import { sentBytes } from '../../connections/shared-read-buffer.ts'
+import { resetOnClose } from '../../connections/socket-buffers.ts'
 import { Budget } from '../../lib/budget.ts'
 import type { Clock } from '../../lib/clock.ts'
+import { garbage } from '../../lib/garbage.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { ErrorBoundary } from '../../requests/error-boundary.ts'
 import type { RefusableClient, WorkLimit, WorkTicket } from '../../requests/work-limit.ts'
@@ -45,6 +47,8 @@ export class Connection implements MemoryClient, InputFlow {
   readonly socket: Socket
   /** The calls with a large request that `budget` has admitted. */
   readonly uploads = new Set<Upload>()
+  /** All calls with a large request, including those that wait for `budget`. */
+  readonly largeCalls = new Set<{ dropFrames(): void }>()
   /** True while `ClientMemory` has paused the uploads. Small requests are still read. */
   isHeld = false
   readonly #clock: Clock
@@ -106,7 +110,11 @@ export class Connection implements MemoryClient, InputFlow {
   }
 
   evict(): void {
-    this.socket.destroy()
+    resetOnClose(this.socket).destroy()
+    // The calls end only after this turn of the event loop, which can read hundreds of MiB more.
+    garbage.releaseLater(() => {
+      for (const call of this.largeCalls) call.dropFrames()
+    })
   }
 
   /** Calls `run` once the client has read enough of its responses. */

@@ -24,6 +24,7 @@ import { certificateName } from '../../connections/client-tls.ts'
 import { isRequestLate, LINGER_MS, STOP_LINGER_MS } from '../../connections/request-timeout.ts'
 import type { Room } from '../../connections/room-queue.ts'
 import { type SocketReader, sentBytes } from '../../connections/shared-read-buffer.ts'
+import { resetOnClose } from '../../connections/socket-buffers.ts'
 import { FEW_KEYS, type FlowConnection, SocketFlow } from '../../connections/socket-flow.ts'
 import { formatAddress } from '../../lib/address.ts'
 import { buffers } from '../../lib/buffer-pool.ts'
@@ -392,6 +393,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     // Send the reason as an error reply only if it would be the next thing that the client reads.
     // If the client has unread replies or a command in progress, destroy the connection without an
     // error reply.
+    if (this.#socket.writableLength > 0) resetOnClose(this.#socket)
     if (this.#socket.writableLength > 0 || !this.#dispatcher.idle) this.destroy()
     else this.#refuse(`ERR ${reason}`)
   }

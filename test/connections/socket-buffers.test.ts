@@ -1,0 +1,70 @@
+/** What the kernel holds for a client. Also the contract test of `node:ffi` and `_handle.fd`. */
+import { spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { MemoryClient } from '../../src/connections/client-memory.ts'
+import { clientMemory, NO_FLOW } from '../support/client-memory.ts'
+import { kernelQueues } from '../support/kernel-queues.ts'
+import { NOT_LINUX, skipIf } from '../support/skip.ts'
+import { until } from '../support/until.ts'
+
+const test = skipIf(NOT_LINUX, suite('socket buffers'))
+const KIB = 1024
+const MIB = 1024 * KIB
+const CLIENT = {} as MemoryClient
+
+for (const grows of [false, true]) {
+  test(`the kernel holds little output, and ${grows ? 'more input after a large request' : 'little input'}`, async () => {
+    const memory = clientMemory({ totalBytes: 44 * MIB })
+    await using server = memory.gate.watch(createServer()).listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    const client = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => {})
+    const [socket] = (await once(server, 'connection')) as [Socket]
+    try {
+      const account = memory.open(CLIENT, { ...NO_FLOW, socket })
+      socket.on('data', () => {
+        if (grows) account.update(1, 0)
+        if (socket.bytesRead > 4 * MIB) socket.pause()
+      })
+      for (const end of [client, socket]) end.write(Buffer.alloc(32 * MIB))
+      const queues = () => kernelQueues(socket.localPort, socket.remotePort) ?? { input: 0, output: 0 }
+      await until(() => socket.isPaused() && queues().input > (grows ? 192 * KIB : 0), 'unread input')
+      assert.ok(queues().input <= (grows ? 512 : 32) * KIB && queues().output <= 128 * KIB, JSON.stringify(queues()))
+    } finally {
+      for (const end of [client, socket]) end.destroy()
+    }
+  })
+}
+
+test('receive buffers grow with the largest request, within a pool that closed connections refill', () => {
+  const memory = clientMemory({ totalBytes: 44 * MIB })
+  const accounts: { close(): void }[] = []
+  const growthKib = (...requestsKib: number[]): number => {
+    const [socket, { freeBytes }] = [{ ...NO_FLOW.socket }, memory.bufferPool]
+    const account = memory.open(CLIENT, { ...NO_FLOW, socket })
+    accounts.push(account)
+    for (const kib of requestsKib) {
+      socket.bytesRead += kib * KIB
+      account.update(0, 0)
+    }
+    return (freeBytes - memory.bufferPool.freeBytes) / KIB
+  }
+  assert.equal([growthKib(8, 8, 8), growthKib(20, 1), growthKib(9000)], [0, 48, 496])
+  const later = Array.from({ length: 1000 }, () => growthKib(9000))
+  assert.equal([later[50], later[200], later[999]], [240, 48, 0])
+  for (const account of [...accounts, ...accounts]) account.close()
+  assert.is(memory.bufferPool.freeBytes, 44 * MIB)
+})
+
+test('the module loads without a warning, also without FFI, and silences no other warning', () => {
+  const module = new URL('../../src/connections/socket-buffers.ts', import.meta.url)
+  const program = `import('${module}').then(() => process.emitWarning('other', 'ExperimentalWarning'))`
+  for (const flags of [[], ['--no-experimental-ffi']]) {
+    const { stderr } = spawnSync(process.execPath, [...flags, '--eval', program], { encoding: 'utf8' })
+    assert.equal(stderr.match(/Warning: .*/g), ['Warning: other'])
+  }
+})
+
+test.run()
