@@ -164,13 +164,13 @@
     runbook_url: storage.md#jackdawcollectionnearlimit
     description: "Clients write to a list, set, hash, sorted set or stream at {{ $labels.pod }} that is near the limit of 48 MiB. At the limit, additions are refused."
 - alert: JackdawMemoryNearLimit
-  expr: max by (pod) (jackdaw_process_resident_memory_bytes{<selector>}) > 0.92 * max by (pod) (jackdaw_container_memory_limit_bytes{<selector>})
+  expr: max by (pod) (jackdaw_process_resident_memory_bytes{<selector>} + jackdaw_container_socket_bytes{<selector>}) > 0.92 * max by (pod) (jackdaw_container_memory_limit_bytes{<selector>})
   for: 10m
   labels: { severity: warning }
   annotations:
     summary: A pod is close to its memory limit.
     runbook_url: storage.md#jackdawmemorynearlimit
-    description: "{{ $labels.pod }} uses {{ $value | humanize1024 }}B. At the limit, the kernel kills the process. Writes that are not replicated yet are then lost."
+    description: "{{ $labels.pod }} uses {{ $value | humanize1024 }}B, including socket buffers. At the limit, the kernel kills the process. Writes that are not replicated yet are then lost."
 - alert: JackdawCannotShrink
   expr: max by (pod) (jackdaw_memory_limit_bytes{<selector>} - jackdaw_memory_target_bytes{<selector>}) > 0
   for: 5m

@@ -36,6 +36,12 @@ export function readMemoryLimit(readFile: ReadFile): number | null {
   return bytes !== null && bytes < UNLIMITED_BYTES ? bytes : null
 }
 
+/** Returns the bytes in socket buffers that count against the memory limit: none in version 1. */
+export function readSocketMemory(readFile: ReadFile): number {
+  const stats = foldersOf(readFile, null).map((folder) => readFile(`${folder}/memory.stat`))
+  return Number(/^sock (\d+)$/m.exec(stats.findLast((stat) => stat !== null) ?? '')?.[1] ?? 0)
+}
+
 /** Returns the limit in CPUs, such as 0.5, or `null` if there is none or it cannot be read. */
 export function readCpuLimit(readFile: ReadFile): number | null {
   return smallest([

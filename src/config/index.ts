@@ -10,6 +10,7 @@ import { routedAddress } from './route.ts'
 import { configWarnings } from './warnings.ts'
 
 export { ConfigError } from './config-error.ts'
+export { readContainerSockets } from './machine.ts'
 export {
   type DiscoveryKind,
   databaseBits,

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { hostname, networkInterfaces } from 'node:os'
-import { readCpuLimit, readMemoryLimit, readOpenFilesLimit } from './container-limits.ts'
+import { readCpuLimit, readMemoryLimit, readOpenFilesLimit, readSocketMemory } from './container-limits.ts'
 
 /**
  * Matches IPv6 link-local addresses. Every IPv6 interface has one, but it is valid only on its own
@@ -50,6 +50,10 @@ export function readMachine(): Machine {
  */
 export function readContainerLimit(): number | null {
   return readMemoryLimit(readOrNull)
+}
+
+export function readContainerSockets(): number {
+  return readSocketMemory(readOrNull)
 }
 
 function readOrNull(path: string): string | null {

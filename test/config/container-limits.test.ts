@@ -1,6 +1,11 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { readCpuLimit, readMemoryLimit, readOpenFilesLimit } from '../../src/config/container-limits.ts'
+import {
+  readCpuLimit,
+  readMemoryLimit,
+  readOpenFilesLimit,
+  readSocketMemory,
+} from '../../src/config/container-limits.ts'
 
 const test = suite('container limits')
 const V2 = '/sys/fs/cgroup/memory.max'
@@ -41,6 +46,15 @@ test('the limit of open files is the soft limit, which Node.js has raised', () =
   assert.is(read(limits), 1024)
   assert.is(read(limits.replace('1024', 'unlimited')), null)
   assert.is(read(null), null)
+})
+
+test('socket memory is that of the innermost group, and 0 in version 1', () => {
+  const files: Record<string, string> = {
+    '/sys/fs/cgroup/memory.stat': 'sock 9\n',
+    '/sys/fs/cgroup/pod/memory.stat': 'anon 1\nsock_throttled 2\nsock 4096\n',
+    '/proc/self/cgroup': '0::/pod/unmounted\n',
+  }
+  assert.equal([readSocketMemory((path) => files[path] ?? null), readSocketMemory(() => null)], [4096, 0])
 })
 
 test('an invalid limit counts as none', () => {

@@ -235,6 +235,15 @@ test('a node that must not fail raises an alert after 15 minutes', () => {
   evaluateSeries(risk, firing(870), firing(900, 'NodeLossRisk'), firing(960))
 })
 
+test('socket buffers count towards the memory limit', () => {
+  const memory = {
+    'container_memory_limit_bytes{}': '100x60',
+    'process_resident_memory_bytes{}': '70x60',
+    'container_socket_bytes{}': '20x29 25x30',
+  }
+  evaluateSeries(memory, firing(870), firing(1500, 'MemoryNearLimit'))
+})
+
 test('a volume raises a warning above 80 %, and a critical alert if writes are refused', () => {
   const volume = {
     'disk_capacity_bytes{}': '100x60',

@@ -2,6 +2,7 @@
  * Metrics of one member. Each metric reads a counter of a subsystem when it is scraped. If a metric
  * leaves something out of its count, its help text says so.
  */
+import { readContainerSockets } from '../../config/index.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { MissProjection } from '../../model/miss-projection.ts'
 import type { NodeStats } from '../../node/node.ts'
@@ -50,6 +51,11 @@ export function registerSizeMetrics(
     'jackdaw_container_memory_limit_bytes',
     'Current container memory limit. Absent without a limit.',
     () => (size.containerLimitBytes === null ? [] : [{ labels: {}, value: size.containerLimitBytes }]),
+  )
+  metrics.gauge(
+    'jackdaw_container_socket_bytes',
+    'Socket buffers that count against the container memory limit. 0 without cgroup v2.',
+    readContainerSockets,
   )
 }
 
