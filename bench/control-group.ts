@@ -1,15 +1,41 @@
-/** Limits a process as a container does, with control groups of version 1. Needs root. */
+/** Limits a process as a container does, with control groups. Needs root. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
+import type { ServerProcess } from './server-process.ts'
 
 const PREFIX = 'jackdaw-bench-'
+const IS_V2 = existsSync('/sys/fs/cgroup/cgroup.controllers')
+
+/** Moves a server into a new group with the memory limit of a pod, and returns the group. */
+export function limitMemory(server: ServerProcess, limitBytes: number): string {
+  // What the process has allocated so far is not counted in its new group.
+  const bytes = limitBytes - server.anonymousBytes()
+  // Version 1 counts sockets only if they have a limit of their own.
+  const v1 = { 'memory.limit_in_bytes': bytes, 'memory.kmem.tcp.limit_in_bytes': 2 ** 36 }
+  const group = joinGroup('memory', server.pid, IS_V2 ? { 'memory.max': bytes } : v1)
+  if (group === null) throw new Error('needs root, and control groups')
+  return group
+}
+
+/** Returns the memory of a group as version 2 counts it, and the part of it that is in sockets. */
+export function memoryOf(group: string): { readonly bytes: number; readonly socketBytes: number } {
+  const read = (file: string): string => readFileSync(`${group}/memory.${file}`, 'latin1')
+  if (IS_V2) return { bytes: Number(read('current')), socketBytes: Number(/^sock (\d+)/m.exec(read('stat'))?.[1]) }
+  const socketBytes = Number(read('kmem.tcp.usage_in_bytes'))
+  return { bytes: Number(read('usage_in_bytes')) + socketBytes, socketBytes }
+}
+
+/** Returns the most memory that a group has had. Version 1 leaves out its sockets. */
+export function peakOf(group: string): number {
+  return Number(readFileSync(`${group}/memory.${IS_V2 ? 'peak' : 'max_usage_in_bytes'}`, 'latin1'))
+}
 
 /**
  * Moves a process into a new group with these settings. Returns the folder of the group, or `null`
  * if this machine does not allow it.
  */
 export function joinGroup(controller: 'cpu' | 'memory', pid: number, settings: Record<string, number>): string | null {
-  const root = `/sys/fs/cgroup/${controller}`
+  const root = IS_V2 ? '/sys/fs/cgroup' : `/sys/fs/cgroup/${controller}`
   const group = `${root}/${PREFIX}${pid}`
   try {
     removeStaleGroups(root)

@@ -17,7 +17,7 @@ export interface Target {
 export type Attack = (target: Target, signal: AbortSignal) => Promise<unknown>
 
 const MIB = 2 ** 20
-const LARGE = 'x'.repeat(1_000_000)
+export const LARGE = 'x'.repeat(1_000_000)
 const LARGEST = 'x'.repeat(7 * MIB)
 /** The idle connections of each protocol leave this many for the other attacks. */
 const SPARE_CONNECTIONS = 100
@@ -148,16 +148,16 @@ function open(port: number, message: Buffer, signal?: AbortSignal): Socket {
   return socket
 }
 
-function command(...words: string[]): Buffer {
+export function command(...words: string[]): Buffer {
   return encodeCommand(words)
 }
 
-function request(line: string, body: string = ''): Buffer {
+export function request(line: string, body: string = ''): Buffer {
   return Buffer.from(
     `${line} HTTP/1.1\r\nHost: cache\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
   )
 }
 
-function times<T>(count: number, make: (i: number) => T): T[] {
+export function times<T>(count: number, make: (i: number) => T): T[] {
   return Array.from({ length: count }, (_, i) => make(i))
 }

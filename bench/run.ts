@@ -5,7 +5,8 @@
  * `--rounds N` sets the number of rounds (5), except for `scale`.
  * `--only` takes a comma-separated list of the names in `FIGURES`. `--report FILE` is the input of
  * `kubernetes` and `scenarios`. `--store-mib N` sets the size of each store in `millions` (1400).
- * `--traces FOLDER` has further traces for `misses`.
+ * `--traces FOLDER` has further traces for `misses`. `--seconds N` is the length of each scene in
+ * `sockets` (8), and `--scenes REGEX` selects those of a quick run.
  * `--quick` runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr.
  * A section of a page is written only by a run that has measured all of it.
  */
@@ -24,7 +25,7 @@ import { measureNeighbours } from './gateway/neighbours.ts'
 import { measureOverload } from './gateway/overload.ts'
 import { measureRoutes } from './gateway/routes.ts'
 import { measureSmallRequests } from './gateway/small-requests.ts'
-import { measureHostile } from './hostile.ts'
+import { measureHostile, measureSockets } from './hostile.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
 import { loadSection, scenarioSection } from './kubernetes.ts'
 import { measureLargeValues } from './large-values.ts'
@@ -152,6 +153,8 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | null>>>
 
   hostile: measureHostile,
 
+  sockets: ({ quick }) => measureSockets(new RegExp(quick ? options.scenes : ''), Number(options.seconds)),
+
   async latency() {
     return hasNetwork() ? measureLatency() : null
   },
@@ -194,6 +197,7 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   'bench large': { page: RESULTS_PAGE, names: ['large'] },
   'bench misses': { page: 'docs/concepts/eviction.md', names: ['misses'] },
   'bench hostile': { page: RESULTS_PAGE, names: ['hostile'] },
+  'bench sockets': { page: RESULTS_PAGE, names: ['sockets'] },
 }
 
 const { values: options } = parseArgs({
@@ -202,6 +206,8 @@ const { values: options } = parseArgs({
     only: { type: 'string' },
     report: { type: 'string' },
     'store-mib': { type: 'string', default: '1400' },
+    scenes: { type: 'string', default: '^300 ' },
+    seconds: { type: 'string', default: '8' },
     traces: { type: 'string' },
     quick: { type: 'boolean', default: false },
   },

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { connect } from 'node:net'
 import { Worker } from 'node:worker_threads'
 import { RawClient } from '../../test/support/raw-resp.ts'
-import { joinGroup, removeGroup } from '../control-group.ts'
+import { limitMemory, removeGroup } from '../control-group.ts'
 import type { LongestWait } from '../longest-wait-probe.ts'
 import { HOST } from '../machine.ts'
 import type { ServerProcess } from '../server-process.ts'
@@ -41,10 +41,7 @@ export class Pod {
 
   /** With `limitBytes`, the kernel kills a server that needs more. That ends the benchmark. */
   static async of(server: ServerProcess, limitBytes: number | null): Promise<Pod> {
-    // What the process has allocated so far is not counted in its new group.
-    const settings = { 'memory.limit_in_bytes': (limitBytes ?? 0) - server.anonymousBytes() }
-    const group = limitBytes === null ? null : joinGroup('memory', server.pid, settings)
-    if (limitBytes !== null && group === null) throw new Error('needs root, and control groups of version 1')
+    const group = limitBytes === null ? null : limitMemory(server, limitBytes)
     await server.untilReady(PATIENCE_MS)
     return new Pod(server, await RawClient.connect({ host: HOST, port: server.port }, PATIENCE_MS), limitBytes, group)
   }
