@@ -17,6 +17,7 @@ import { WaitingInput } from './waiting-input.ts'
 
 /** A request or pipeline with more keys may have to wait until it is read. */
 export const FEW_KEYS = 16
+const LINE_FEED = 0x0a
 
 export interface FlowConnection extends MemoryClient, Pick<InputFlow, 'isExecuting' | 'hasManyKeys'> {
   /** Whether enough input waits for the member, and not for the client to read its responses. */
@@ -163,7 +164,8 @@ export class SocketFlow implements InputFlow {
     // cannot starve other connections.
     if (!this.isLastReadFull) this.slice.begin(this.readMs)
     this.isLastReadFull = isFull
-    if (!isFull) this.ticket.received()
+    // A read can also end with a small receive window, but then rarely at the end of a line.
+    if (!isFull && shared[length - 1] === LINE_FEED) this.ticket.received()
     if (clientMemory.gate.isInBurst && !this.yielded) this.defer()
     this.#connection.receive(shared, length)
   }

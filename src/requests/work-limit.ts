@@ -43,7 +43,7 @@ const RESERVE_SHARE = 1 / 32
 const MAX_REQUEST_SHARE = 3 / 4
 /**
  * The number of recent reads from which a connection's usual pipeline depth is computed. Lower: a
- * short pause makes a busy connection look like a bulk job. Higher: a new bulk job is noticed later.
+ * short pause makes a busy connection look like a bulk job. Higher: bulk jobs are noticed later.
  */
 const RECENT_READS = 256
 /**
@@ -330,7 +330,7 @@ export class WorkTicket {
     return Math.min(this.#busyKeys, this.#recentKeys / (this.#recentReads || 1))
   }
 
-  /** Call this after each read that has emptied the socket. */
+  /** Call this after each read that ends what the client has sent at once. */
   received(): void {
     this.#waitedMs = 0
     // The backlog of a client that keeps sending outgrows its class, so it may use a larger one.

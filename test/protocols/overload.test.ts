@@ -251,7 +251,8 @@ test('a connection that is never idle does not become a large request', async ()
   const socket = connect(servers.ports.resp, '127.0.0.1').setNoDelay()
   try {
     let replies = 0
-    socket.on('data', () => ++replies < 1500 && socket.write('ET k\r\nG')).write('GET k\r\nG')
+    const head = '*2\r\n$3\r\nGET\r\n'
+    socket.on('data', () => ++replies < 1500 && socket.write(`$1\r\nk\r\n${head}`)).write(`GET k\r\n${head}`)
     await until(() => replies === 1500, 'the replies')
   } finally {
     socket.destroy()

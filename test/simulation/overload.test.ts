@@ -36,7 +36,7 @@ for (const seed of [1, 2]) {
   })
 
   test(`seed ${seed}: writes that wait for a silent primary do not delay a read of their own size`, () => {
-    const { run, work, readMs } = flooded(seed, (scene, primary) => scene.run.kill(primary, true))
+    const { run, work, readMs } = flooded(seed, (scene, primary) => scene.run.instance(primary).clock.pause())
     run.clock.advance(200)
     assert.equal([work.heldKeys, readMs(300) <= 1], [15_000, true])
     run.close()
