@@ -113,6 +113,11 @@ export class RoomQueue {
   #stalls = new Map<Account, Stall>()
   /** The bytes of the reserve that each connection has taken. */
   readonly #overtakers = new Map<Account, number>()
+  /**
+   * True if a client has had room before, and no check has found it with unread output. It returns
+   * the reserve at once, so it may take all that is left.
+   */
+  readonly #readsFast = new WeakMap<Account, boolean>()
   readonly #sendQueues: Pick<SendQueues, 'bytesOf' | 'refresh'>
   readonly #timeSlice: TimeSlice
   readonly #serveSoon: () => void
@@ -191,6 +196,7 @@ export class RoomQueue {
 
   /** Called when a request has released its whole reservation. */
   released(room: Room): void {
+    this.#readsFast.getOrInsert(room.account, true)
     const overdraft = this.#overdraft
     if (overdraft?.room !== room) return
     overdraft.room = null
@@ -236,7 +242,7 @@ export class RoomQueue {
       leftBytes -= heldBytes
     }
     const totalBytes = (this.#overtakers.get(account) ?? 0) + bytes
-    if (2 * totalBytes > leftBytes) return false
+    if (totalBytes > (this.#readsFast.get(account) ? leftBytes : leftBytes / 2)) return false
     this.#overtakers.set(account, bytes === UNKNOWN_BYTES ? Number.POSITIVE_INFINITY : totalBytes)
     return true
   }
@@ -288,6 +294,7 @@ export class RoomQueue {
     for (const account of this.#memory.withOutput()) {
       const sentBytes = account.client.measureOutput()
       if (account.outputBytes === 0 || (waiting.size === 1 && waiting.has(account))) continue
+      this.#readsFast.set(account, false)
       const stall = earlier.get(account)
       // A subscriber with a large backlog of pushed messages counts as stalled even if it reads.
       // Pushed messages have no backpressure, so its backlog could grow without end.

@@ -94,6 +94,17 @@ test('requests of unknown size pass a full budget, until large responses have ta
   assert.is(events(), 'd')
 })
 
+test('a client that reads fast may take the whole reserve, and a slow one half of it', () => {
+  const { a, b, c, d, events } = scene()
+  for (const client of [a, b]) client.ask(MIB)
+  a.read()
+  c.ask(9 * MIB - 1)
+  d.ask(5 * MIB)
+  assert.is(events(1000), 'a, b, c')
+  for (const client of [b, a]) client.ask(MIB)
+  assert.is(events(), 'a')
+})
+
 test('a request of unknown size passes slow downloads, unless they exceed the budget by a third', () => {
   for (const [excessMib, expected] of [
     [3, 'a, b, c'],
