@@ -11,6 +11,7 @@ import type { Socket } from 'node:net'
 import type { Clock } from '../lib/clock.ts'
 import { TimeSlice } from '../lib/time-slice.ts'
 import type { RefusableClient, WorkTicket } from '../requests/work-limit.ts'
+import { Abandonment } from './abandonment.ts'
 import type { ClientAccount, ClientMemory, InputFlow, MemoryClient } from './client-memory.ts'
 import { READ_BYTES, type SocketReader, sentBytes } from './shared-read-buffer.ts'
 import { WaitingInput } from './waiting-input.ts'
@@ -44,6 +45,8 @@ export class SocketFlow implements InputFlow {
   readonly slice: TimeSlice
   /** The connection's place in the work limit. */
   readonly ticket: WorkTicket
+  /** The connection must ask it before it executes input. */
+  readonly abandonment: Abandonment
   /** True while the connection lets other clients run first, and must not execute requests. */
   yielded = false
   /** The time (`Clock.now`) of the last read. */
@@ -54,6 +57,7 @@ export class SocketFlow implements InputFlow {
   isLastReadFull = false
   #isHeld = false
   #isPaused = false
+  #heldMs = 0
   #releasedMs = Number.NEGATIVE_INFINITY
   #sentBytes = 0
 
@@ -69,7 +73,8 @@ export class SocketFlow implements InputFlow {
       () => (refusable ? READ_BYTES : context.clientMemory.readBytes(this.isLastReadFull && !this.#isPaused)),
     )
     this.account = context.clientMemory.open(connection, this)
-    this.ticket = context.clientMemory.work.newTicket(refusable)
+    this.abandonment = new Abandonment(this.socket, context.clientMemory.work)
+    this.ticket = context.clientMemory.work.newTicket(refusable, this.abandonment)
     this.socket.on('error', ignore)
   }
 
@@ -78,13 +83,18 @@ export class SocketFlow implements InputFlow {
   }
 
   get hasManyKeys(): boolean {
-    const { isWaiting, pipelineKeys } = this.ticket
-    return isWaiting || pipelineKeys > FEW_KEYS || this.#connection.hasManyKeys === true
+    const { isDelayed, pipelineKeys } = this.ticket
+    return isDelayed || pipelineKeys > FEW_KEYS || this.#connection.hasManyKeys === true
   }
 
   holdInput(isHeld: boolean): void {
     this.#isHeld = isHeld
-    if (!isHeld) this.#releasedMs = this.#context.clock.now()
+    const nowMs = this.#context.clock.now()
+    if (isHeld) this.#heldMs = nowMs
+    else {
+      this.#releasedMs = nowMs
+      this.abandonment.waited(nowMs - this.#heldMs)
+    }
     this.updateReading()
   }
 

@@ -14,7 +14,6 @@
  * A single key with nothing ahead of it on its connection is never counted, and never waits.
  * Neither does anything that comes from another member, so members cannot wait for each other.
  */
-import { HALF_CLOSE_MS } from '../cache/options.ts'
 import { isAbandoned } from '../cache/response-room.ts'
 import { type Clock, coalesced } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -33,7 +32,7 @@ const LARGEST_CLASS = 5
  * The keys that each class may begin in one round. Higher: single requests wait behind longer
  * batches at the primaries. Lower: smaller batches, which cost more for each key.
  */
-const ROUND_KEYS = 600
+const ROUND_KEYS = 450
 /**
  * Each class may use this share of the memory more than the next larger class. Slow downloads and
  * stalled writes can hold their memory for a long time, and smaller requests then use this reserve.
@@ -46,6 +45,11 @@ const MAX_REQUEST_SHARE = 3 / 4
  * short pause makes a busy connection look like a bulk job. Higher: bulk jobs are noticed later.
  */
 const RECENT_READS = 256
+/**
+ * A client that sends this often without becoming idle does not wait for its replies. Its backlog
+ * would grow without end behind a flood of its own size, so it may use larger, open classes.
+ */
+const STEADY_READS = 4
 /**
  * Work that is dropped with its connection never reports its end, so its memory is released after
  * this time. Lower: clients that time out and reconnect during a failover can fill the heap.
@@ -65,7 +69,7 @@ const CATCH_UP_CHECK_MS = 1
 
 /** One error object for all refusals, because creating a stack trace is expensive. */
 export const OVERLOADED = new CacheError('BUSY', 'this member is overloaded: nothing was executed, try again later')
-/** The error for input that `WorkTicket.dropsInput` has dropped. */
+/** The error for the input of a client that has given up, see `Peer`. */
 export const ABANDONED = new CacheError(
   'TRY_AGAIN',
   'the client closed its connection while requests were waiting: the remaining ones were not executed',
@@ -81,6 +85,12 @@ export interface RefusableClient {
   readonly delayMs: number
 }
 
+/** The other end of a connection, see `connections/abandonment.ts`. */
+export interface Peer {
+  waited(ms: number): void
+  hasGivenUp(): boolean
+}
+
 export interface WorkLimits {
   /** The memory for the keys in progress, without the reserves of the smaller classes. */
   readonly executionBytes: number
@@ -90,7 +100,7 @@ export interface WorkLimits {
   readonly hasCaughtUp: (sinceMs: number) => boolean
 }
 
-/** Ends a wait. Gets `OVERLOADED`, or `null` if the request is admitted. Must not throw. */
+/** Gets `OVERLOADED`, `ABANDONED`, or `null` if the request may begin. Must not throw. */
 type WaitEnd = (refusal: CacheError | null) => void
 
 interface Waiter {
@@ -135,8 +145,8 @@ export class WorkLimit {
   }
 
   /** Returns the ticket of a connection or call. Without `client`, nothing is ever refused. */
-  newTicket(client: RefusableClient | null = null): WorkTicket {
-    return new WorkTicket(this, client)
+  newTicket(client: RefusableClient | null = null, peer: Peer | null = null): WorkTicket {
+    return new WorkTicket(this, client, peer)
   }
 
   // The following methods are for `SizeClass` and `WorkTicket`.
@@ -239,13 +249,21 @@ class SizeClass {
     return waiter
   }
 
-  /** Moves a waiting ticket to a larger class in which it would be next, if there is one. */
+  /** Returns the first class from this one up in which `keys` may begin now, or else this one. */
+  orLarger(keys: number): SizeClass {
+    const { classes } = this.#limit
+    for (let rank = this.rank; rank <= LARGEST_CLASS; rank++) {
+      const sizeClass = classes[rank] as SizeClass
+      if (sizeClass.isOpen && sizeClass.hasMemoryFor(keys)) return sizeClass
+    }
+    return this
+  }
+
+  /** Moves a waiting ticket to a larger class in which it is next, if there is one. */
   promote(ticket: WorkTicket): void {
     const { keys, requester, end } = this.waiting.get(ticket) as Waiter
-    const larger = this.#limit.classes.find(
-      (other) => other.rank > this.rank && other.isOpen && other.hasMemoryFor(keys),
-    )
-    if (larger === undefined) return
+    const larger = this.orLarger(keys)
+    if (larger === this) return
     this.remove(ticket)
     larger.add(ticket, keys, requester, end)
   }
@@ -293,8 +311,8 @@ function maxWaitMs({ requestBytes, delayMs }: RefusableClient, keys: number): nu
 export class WorkTicket {
   readonly #limit: WorkLimit
   readonly #client: RefusableClient | null
-  /** The time in queues since the client last sent something, and since `takeWaitMs`. */
-  #waitedMs = 0
+  readonly #peer: Peer | null
+  /** The time in queues since `takeWaitMs`. */
   #untakenWaitMs = 0
   /** The class in which the client waits. */
   #queue: SizeClass | null = null
@@ -306,15 +324,21 @@ export class WorkTicket {
   #portionClass: SizeClass | null = null
   /** The keys that have begun since the connection was last idle. */
   #busyKeys = 0
+  /** The same before it was last idle. Not kept for HTTP, where a proxy mixes unrelated clients. */
+  #earlierKeys = 0
   #recentKeys = 0
   #recentReads = 0
+  /** How often the client has sent more since it was last idle. */
+  #busyReads = 0
   /** True once a part of the current request has been admitted, so that it cannot be refused. */
   #hasBegun = false
+  #isDenied = false
   #isClosed = false
 
   /** Do not call this constructor directly: use `WorkLimit.newTicket`. */
-  constructor(limit: WorkLimit, client: RefusableClient | null) {
+  constructor(limit: WorkLimit, client: RefusableClient | null, peer: Peer | null) {
     this.#limit = limit
+    this.#peer = peer
     this.#client = client
   }
 
@@ -322,19 +346,24 @@ export class WorkTicket {
     return this.#queue !== null
   }
 
+  /** Whether the limit holds the client back, in a queue or until its own work has finished. */
+  get isDelayed(): boolean {
+    return this.isWaiting || this.#isDenied
+  }
+
   /**
    * The size of the client's current pipeline, in keys. It is at most what the client usually sends
    * at once. So a connection that is never idle stays small, even while it has a backlog.
    */
   get pipelineKeys(): number {
-    return Math.min(this.#busyKeys, this.#recentKeys / (this.#recentReads || 1))
+    // A pipeline is expected to be as long as the one before.
+    const keys = this.#busyKeys === 0 ? 0 : Math.max(this.#busyKeys, this.#earlierKeys)
+    return Math.min(keys, this.#recentKeys / (this.#recentReads || 1))
   }
 
   /** Call this after each read that ends what the client has sent at once. */
   received(): void {
-    this.#waitedMs = 0
-    // The backlog of a client that keeps sending outgrows its class, so it may use a larger one.
-    this.#queue?.promote(this)
+    if (++this.#busyReads >= STEADY_READS) this.#queue?.promote(this)
     if (++this.#recentReads < RECENT_READS) return
     this.#recentReads /= 2
     this.#recentKeys /= 2
@@ -345,7 +374,8 @@ export class WorkTicket {
     if (this.isWaiting) return false
     if (keys <= this.#freeKeys) return true
     const sizeClass = this.#classOf(keys)
-    return (sizeClass.isOpen || this.#hasPortion(sizeClass, keys)) && sizeClass.hasMemoryFor(keys)
+    this.#isDenied = !((sizeClass.isOpen || this.#hasPortion(sizeClass, keys)) && sizeClass.hasMemoryFor(keys))
+    return !this.#isDenied
   }
 
   /**
@@ -404,9 +434,10 @@ export class WorkTicket {
   /** Call this when the connection has nothing left to do: its next request has nothing ahead. */
   resetWhenIdle(): void {
     if (this.isWaiting) return
+    if (this.#busyKeys > 0 && this.#client === null) this.#earlierKeys = this.#busyKeys
     this.#freeKeys = 1
-    this.#portionKeys = this.#busyKeys = this.#untakenWaitMs = 0
-    this.#hasBegun = false
+    this.#portionKeys = this.#busyKeys = this.#busyReads = this.#untakenWaitMs = 0
+    this.#hasBegun = this.#isDenied = false
   }
 
   /** Returns how long the next request has waited, for the slow log. A second call returns 0. */
@@ -414,17 +445,6 @@ export class WorkTicket {
     const waitMs = this.#untakenWaitMs
     this.#untakenWaitMs = 0
     return waitMs
-  }
-
-  /**
-   * Call this before further input of a client that has closed its side is executed. If the input
-   * has waited for long, the client may have given up and written newer values. The result is then
-   * true, and the caller must drop the input and send `ABANDONED`.
-   */
-  dropsInput(waitedMs: number = this.#waitedMs): boolean {
-    if (waitedMs < HALF_CLOSE_MS) return false
-    this.#limit.abandonedTotal++
-    return true
   }
 
   /** Refuses the waiting request now. Returns false if there is none that can be refused. */
@@ -448,7 +468,8 @@ export class WorkTicket {
 
   dequeued(waitedMs: number): void {
     this.#queue = null
-    this.#waitedMs += waitedMs
+    this.#isDenied = false
+    this.#peer?.waited(waitedMs)
     this.#untakenWaitMs += waitedMs
   }
 
@@ -456,13 +477,14 @@ export class WorkTicket {
     this.#hasBegun = true
     this.#portionClass = sizeClass
     this.#portionKeys = Math.max(keys, PORTION_KEYS)
-    end(null)
+    end(this.#peer?.hasGivenUp() ? ABANDONED : null)
     // A large request that has not begun must wait again, or many could begin at once.
     this.#portionKeys = Math.min(this.#portionKeys, PORTION_KEYS)
   }
 
   #classOf(keys: number): SizeClass {
-    return this.#limit.classOf(keys + Math.max(this.#heldKeys, this.pipelineKeys))
+    const own = this.#limit.classOf(keys + Math.max(this.#heldKeys, this.pipelineKeys))
+    return this.#busyReads >= STEADY_READS ? own.orLarger(keys) : own
   }
 
   /** A portion ends when the client outgrows the class that has granted it. */

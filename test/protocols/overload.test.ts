@@ -6,12 +6,14 @@ import { setImmediate } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { HALF_CLOSE_MS } from '../../src/cache/options.ts'
+import type { MemoryClient } from '../../src/connections/client-memory.ts'
 import { routeTable } from '../../src/protocols/http/routes/route-table.ts'
 import { KEY_BYTES } from '../../src/requests/work-limit.ts'
 import { accessWith } from '../support/access.ts'
-import { clientMemory, withTimersOf } from '../support/client-memory.ts'
+import { clientMemory, NO_FLOW, withTimersOf } from '../support/client-memory.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { localCache } from '../support/local-cache.ts'
+import { NOT_LINUX, skipIf } from '../support/skip.ts'
 import { until } from '../support/until.ts'
 import { type Request, startAllServers } from './all-servers.ts'
 import { GrpcClient } from './grpc/grpc-client.ts'
@@ -35,6 +37,7 @@ async function saturated(heldKeys: number = 24_000) {
       ...servers,
       close: () => Promise.all([servers.close(), setImmediate().then(() => stepped.advance(1000))]),
     },
+    memory,
     work: memory.work,
     ask: (request: Request) => servers.ask(request, 'app'),
     waiting: (count: number) => until(() => memory.work.length === count, `${count} waiting requests`),
@@ -241,6 +244,26 @@ test('a Redis client that closes after a long wait loses its input at once, and 
     release()
     assert.match(await text(http), /\[\{"result":"PONG"\}(,\{"error":"TRYAGAIN [^"]*"\}){2}\]/)
     assert.is(executed(), 0)
+  } finally {
+    await servers.close()
+  }
+})
+
+skipIf(NOT_LINUX, test)('a close is noticed while the connection waits to be read', async () => {
+  const { stepped, servers, memory, executed } = await saturated(0)
+  const socket = connect(servers.ports.resp, '127.0.0.1')
+  try {
+    const upload = memory.open({} as MemoryClient, NO_FLOW)
+    const others = memory.open({} as MemoryClient, NO_FLOW)
+    for (const account of [upload, others]) account.update(memory.limits.totalBytes / 3, 0)
+    const command = `*41\r\n$4\r\nMSET\r\n${'$1\r\nk\r\n'.repeat(40)}`
+    socket.write(command.slice(0, 20))
+    await until(() => memory.inputBytes > 2 * upload.inputBytes, 'the first part')
+    const output = text(socket.end(command.slice(20)))
+    await once(socket, 'finish')
+    stepped.advance(HALF_CLOSE_MS)
+    for (const account of [upload, others]) account.close()
+    assert.equal([(await output).split(' ')[0], executed()], ['-TRYAGAIN', 0])
   } finally {
     await servers.close()
   }

@@ -43,21 +43,21 @@ function scene(clock: FakeClock = new FakeClock()) {
   return { clock, limit, limits, log, warnings, ask, fill, holdRounds }
 }
 
-test('a class begins 600 keys in each round, in the order of arrival, even if they finish at once', () => {
+test('a class begins 450 keys in each round, in the order of arrival, even if they finish at once', () => {
   const { clock, log, ask, holdRounds } = scene()
   const nextRound = holdRounds()
-  for (const name of 'abcde') ask(name, 300).finish()
+  for (const name of 'abcde') ask(name, 225).finish()
   clock.advance(100)
   assert.equal(log, ['a', 'b'])
   nextRound()
-  ask('f', 300)
+  ask('f', 225)
   assert.equal(log, ['a', 'b', 'c', 'd'])
 })
 
 test('a large request uses up the following rounds of its class', () => {
   const { log, ask, holdRounds } = scene()
   const nextRound = holdRounds()
-  for (const name of 'ab') ask(name, 1800)
+  for (const name of 'ab') ask(name, 1350)
   const counts = [1, 2, 3].map(() => {
     nextRound()
     return log.length
@@ -69,7 +69,7 @@ test('a round ends when the primaries have answered what was forwarded before it
   const { clock, limits, log, ask } = scene()
   let answeredMs = clock.now() - 1
   limits.hasCaughtUp = (sinceMs) => sinceMs <= answeredMs
-  for (const name of 'abcd') ask(name, 600)
+  for (const name of 'abcd') ask(name, 450)
   clock.advance(50)
   assert.equal(log, ['a', 'b'])
   answeredMs++
@@ -157,7 +157,7 @@ test('one key is free only if nothing is ahead of it on its connection', () => {
 test('a pipeline is as large as what its client usually sends at once', () => {
   const { limit, ask, holdRounds } = scene()
   holdRounds()
-  ask('bulk job', 1000)
+  for (const keys of [1000, 2000]) ask('bulk job', keys)
   const send = (ticket: WorkTicket, reads: number, keys: number): boolean => {
     for (let i = 0; i < reads; i++) {
       ticket.received()
@@ -168,30 +168,37 @@ test('a pipeline is as large as what its client usually sends at once', () => {
   const [shared, deep] = [limit.newTicket(), limit.newTicket()]
   assert.ok(send(shared, 400, 1), 'a connection that is never idle')
   assert.ok(send(shared, 1, 500), 'its backlog after a pause')
-  assert.not.ok(send(deep, 1, 500))
+  assert.not.ok(send(deep, 1, 1000))
   deep.resetWhenIdle()
-  assert.ok(send(deep, 1, 2), 'a short pipeline after a deep one')
+  assert.not.ok(send(deep, 1, 2), 'the pipeline after a deep one')
+  deep.resetWhenIdle()
+  assert.ok(send(deep, 1, 2), 'the next short one')
   shared.begin(300)
   assert.not.ok(shared.admits(1), 'keys in progress')
 })
 
-test('a waiting client that keeps sending moves to a larger class, unless that is busy too', () => {
+test('a client that keeps sending moves to a larger class, unless that is busy too', () => {
   const { clock, log, ask, holdRounds } = scene()
   holdRounds()
   for (const keys of [16, 64, 1024, 2000]) for (let i = 0; i < 40; i++) ask('', keys)
-  for (const ticket of [ask('moves', 16), ask('stays', 1024)]) ticket.received()
+  for (const ticket of [ask('moves', 16), ask('stays', 1024)]) for (let i = 0; i < 4; i++) ticket.received()
   clock.advance(0)
   assert.equal(log.filter(Boolean), ['moves'])
+  const busy = ask('', 4)
+  for (let i = 0; i < 3; i++) busy.received()
+  assert.equal([busy.admits(1), busy.isDelayed], [false, true])
+  busy.received()
+  assert.ok(busy.admits(1))
 })
 
 test('a wait admits a portion of 300 keys, until the client outgrows its class or is idle', () => {
   const { clock, limit, ask, holdRounds } = scene()
   const nextRound = holdRounds()
-  ask('', 600)
+  ask('', 450)
   const [ticket, growing] = [limit.newTicket(), limit.newTicket()]
   growing.wait(2, () => {})
   ticket.wait(400, () => assert.ok(ticket.admits(400)))
-  for (let i = 0; i < 2; i++) ask('', 600)
+  for (let i = 0; i < 2; i++) ask('', 450)
   clock.advance(0)
   nextRound()
   assert.equal([ticket.admits(300), ticket.admits(301), growing.admits(300)], [true, false, false])
@@ -259,22 +266,6 @@ test('if the waiting requests have used up their memory, further ones are refuse
   ask('resp', 2000)
   ask('small', 2, HTTP)
   assert.equal([log, limit.isOverloaded], [['d BUSY'], true])
-})
-
-test('input is dropped if its waits since the last read add up to the grace period of a half-close', () => {
-  const { clock, limit, ask, holdRounds } = scene()
-  const nextRound = holdRounds()
-  const ticket = ask('', 600)
-  const drops = [1, 2].map(() => {
-    ticket.finish()
-    ticket.resetWhenIdle()
-    ticket.run(600, () => {})
-    clock.advance(HALF_CLOSE_MS / 2)
-    nextRound()
-    return ticket.dropsInput()
-  })
-  ticket.received()
-  assert.equal([drops, ticket.dropsInput(), limit.abandonedTotal], [[false, true], false, 1])
 })
 
 test('a wait of a second is an overload, which is logged once and ends 5 s after the wait', () => {

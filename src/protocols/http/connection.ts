@@ -420,7 +420,7 @@ export class HttpConnection implements FlowConnection, ResponseSink, RefusableCl
         this.#flow.yield()
         return
       }
-      if (this.#isPipelined && this.#inputEnded && this.ticket.dropsInput()) {
+      if (this.#state !== 'serving' && this.#flow.abandonment.hasGivenUp()) {
         this.#endWith(ABANDONED)
         return
       }

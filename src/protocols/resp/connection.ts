@@ -11,6 +11,7 @@
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { isSameMachine } from '../../access/index.ts'
+import { HALF_CLOSE_MS } from '../../cache/options.ts'
 import type { CommandContext } from '../../commands/command-context.ts'
 import type { WaitEnd } from '../../commands/execute/blocked-command.ts'
 import { Dispatcher } from '../../commands/execute/dispatcher.ts'
@@ -292,14 +293,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   onTurn(): void {
-    this.#dropIfAbandoned()
     this.#work()
-  }
-
-  /** A close looks like a half-close, so the client gets an error if its input is dropped. */
-  #dropIfAbandoned(waitedMs?: number): void {
-    if (this.#inputEnded && this.#commandWaiting && this.ticket.dropsInput(waitedMs))
-      this.#refuse(`TRYAGAIN ${ABANDONED.message}`)
   }
 
   end(): void {
@@ -574,7 +568,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#inputEnded = true
     this.session.gone = true
     if (this.#dispatcher.waitsForKeys) this.destroy()
-    else if (!this.#throttled) this.#dropIfAbandoned(this.#context.clock.now() - this.#waitingSinceMs)
+    const waitedMs = this.#commandWaiting && !this.#throttled ? this.#context.clock.now() - this.#waitingSinceMs : 0
+    if (waitedMs >= HALF_CLOSE_MS) this.#flow.abandonment.waited(waitedMs)
     this.#work()
   }
 
@@ -639,6 +634,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const { source } = this
     const dispatcher = this.#dispatcher
     const slice = this.#flow.slice
+    const hasInput =
+      this.#state === 'open' && (this.#commandWaiting || source.pendingBytes + this.#flow.waiting.bytes > 0)
+    if (hasInput && this.#flow.abandonment.hasGivenUp()) this.#refuse(`TRYAGAIN ${ABANDONED.message}`)
     while (!this.#flow.yielded && !this.#throttled && this.#state === 'open') {
       if (this.#heldMessages.length > 0 && dispatcher.idle) this.#sendHeldMessages()
       if (!this.#commandWaiting && this.#executeBatch()) {
@@ -746,7 +744,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
    */
   get isBehind(): boolean {
     const waitsForReplies = this.#commandWaiting && !this.#dispatcher.waitsForKeys
-    const hasMore = this.inputBytes > MAX_WAITING_INPUT_BYTES || (this.ticket.isWaiting && this.#flow.isLastReadFull)
+    const hasMore = this.inputBytes > MAX_WAITING_INPUT_BYTES || (this.ticket.isDelayed && this.#flow.isLastReadFull)
     const hasBacklog = this.#flow.yielded || (waitsForReplies && hasMore)
     return hasBacklog && this.#unsentBytes === 0 && !this.#throttled
   }

@@ -317,7 +317,7 @@ export class TextSession implements FlowConnection, Requester {
     if (!continues) this.#flow.slice.begin(this.#sinceMs)
     let more = false
     while (!more && this.#state === 'open' && !this.#stopped) {
-      if (this.#reader.hasInput && this.#inputEnded && this.#flow.ticket.dropsInput()) {
+      if (this.#reader.hasInput && this.#flow.abandonment.hasGivenUp()) {
         this.#fail(ABANDONED)
         this.#state = 'ending'
         break

@@ -154,8 +154,8 @@ export class CommandClient implements Output {
   }
 
   onTurn(refusal: CacheError | null): void {
-    if (refusal === null) {
-      this.#isAbandoned ||= this.#session.gone && this.ticket.dropsInput()
+    this.#isAbandoned ||= refusal === ABANDONED
+    if (refusal === null || this.#isAbandoned) {
       this.#work()
       return
     }
