@@ -1,10 +1,9 @@
 /**
- * Connection age: how long an HTTP or gRPC client keeps a connection before it is asked to open a
- * new one.
+ * Connection age: how long an HTTP client keeps a connection before it is asked to open a new one.
  *
  * A Service balances connections, not requests. If busy connections never ended, a new pod would
  * get no share of them. The age is random, so that the connections of a pool do not end together.
- * Each protocol ends a connection in its own way, and only when that loses no request.
+ * gRPC connections have no age, because several libraries fail their calls at a GOAWAY.
  */
 import type { Random } from '../lib/random.ts'
 

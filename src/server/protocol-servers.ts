@@ -178,7 +178,6 @@ export class ProtocolServers {
     } satisfies Required<TextServerOptions>)
     this.#grpc = new GrpcServer({
       ...common,
-      connectionAgeMs: () => randomAgeMs(random),
       tls: tls.ports.grpc,
       ready: () => ready().ok,
       observe: observe.grpc,

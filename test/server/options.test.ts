@@ -37,7 +37,7 @@ test('each port has the number of its option, and cluster clients learn it', asy
   assert.match((await call(ports.http, '/metrics')).text, `admin port (${ports.admin})`)
 })
 
-test('HTTP and gRPC connections end within a minute, and Redis connections stay', async () => {
+test('HTTP connections end within a minute, and gRPC and Redis connections stay', async () => {
   await using servers = new Servers()
   const member = await servers.ready()
   const agent = new Agent({ keepAlive: true })
@@ -52,7 +52,7 @@ test('HTTP and gRPC connections end within a minute, and Redis connections stay'
   try {
     assert.equal(await ask(), ['keep-alive', false, '+PONG\r\n'])
     await servers.pass(60_000)
-    assert.equal(await ask(), ['close', true, '+PONG\r\n'])
+    assert.equal(await ask(), ['close', false, '+PONG\r\n'])
   } finally {
     agent.destroy()
     grpc.destroy()

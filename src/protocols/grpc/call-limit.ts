@@ -6,11 +6,10 @@
  * `SETTINGS_MAX_CONCURRENT_STREAMS`. Clients queue the rest. A call that is already on its way is
  * refused by HTTP/2 itself, and the client may repeat it (RFC 9113, sections 5.1.2 and 8.7).
  */
-import type { Http2Session } from 'node:http2'
-import type { ServerInterceptor } from '@grpc/grpc-js'
+import type { Http2Session, ServerHttp2Stream } from 'node:http2'
+import type { ServerInterceptingCall, ServerInterceptor } from '@grpc/grpc-js'
 import { type Clock, coalesced } from '../../lib/clock.ts'
 import { CALL_BYTES } from './call-memory.ts'
-import type { CallInternals } from './connection-ages.ts'
 
 /** Maximum number of calls at a time on one connection. Clients queue further calls. */
 export const MAX_CONCURRENT_CALLS = 100
@@ -18,8 +17,9 @@ export const MAX_CONCURRENT_CALLS = 100
 const CALM_MS = 2000
 
 /**
- * Returns an interceptor that only observes calls, and must get the call of grpc-js. The calls take
- * at most about `limitBytes`: one half before the shares apply, and one half in the shares.
+ * Returns an interceptor that only observes calls. It must be the first one, which gets the call of
+ * grpc-js. The calls take at most about `limitBytes`: one half before the shares apply, and one
+ * half in the shares.
  */
 export function callLimitInterceptor(clock: Clock, limitBytes: number, connections: () => number): ServerInterceptor {
   const maxCalls = limitBytes / 2 / CALL_BYTES
@@ -38,7 +38,7 @@ export function callLimitInterceptor(clock: Clock, limitBytes: number, connectio
     if (limited.size > 0) checkLater()
   })
   return (method, observed) => {
-    const call = observed as CallInternals
+    const call = observed as ServerInterceptingCall & { readonly stream: ServerHttp2Stream }
     const { session } = call.stream
     if (session === undefined) return call
     const count = (delta: number): void => {

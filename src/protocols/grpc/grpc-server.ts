@@ -32,7 +32,6 @@ import { callLimitInterceptor, MAX_CONCURRENT_CALLS } from './call-limit.ts'
 import { CallLogins } from './call-logins.ts'
 import { ClusterService } from './cluster-service.ts'
 import { Connections } from './connection.ts'
-import { ageInterceptor } from './connection-ages.ts'
 import { GrpcCounters, type GrpcStats, type ObserveCall } from './grpc-stats.ts'
 import { Health, healthDefinition } from './health.ts'
 import { Listener } from './listener.ts'
@@ -64,8 +63,6 @@ export interface GrpcServerOptions {
    * that a request must still arrive within a default time (`requestDeadlineMs`).
    */
   readonly idleTimeoutMs: number
-  /** Returns the age after which a new connection gets a GOAWAY frame. Default: never. */
-  readonly connectionAgeMs?: () => number
 }
 
 const CACHE_SERVICE = 'jackdaw.cache.v1.Cache'
@@ -122,7 +119,6 @@ export class GrpcServer {
     options.access.onChange(() => logins.renewUsers())
     this.#server = new Server({
       interceptors: [
-        ageInterceptor(clock, options.connectionAgeMs ?? (() => Number.POSITIVE_INFINITY)),
         callLimitInterceptor(clock, clientMemory.work.limits.executionBytes, () => this.#listener.connections),
         callInterceptor({
           counters: this.#counters,
