@@ -9,7 +9,7 @@
 import { type Bytes, NO_BYTES } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
 import { TimeSlice } from '../lib/time-slice.ts'
-import { type CacheError, type Done, mapDone } from '../model/errors.ts'
+import { afterPartialEffect, type CacheError, type Done, mapDone } from '../model/errors.ts'
 import type { HybridClock } from '../model/hybrid-clock.ts'
 import { BELOW_DATABASE_0, clientKey, DATABASES, storedKey } from '../model/stored-key.ts'
 import { hashTag } from '../model/tags.ts'
@@ -34,7 +34,7 @@ import type { ClusterCache } from './cluster-cache.ts'
 import type { BatchResponses } from './execute/batch-runner.ts'
 import type { OperationCheck } from './execute/operation-check.ts'
 import { LocalDatabase } from './local-database.ts'
-import { executeMany, type Failure, operationsOf } from './many-operations.ts'
+import { executeMany, type Failure, operationsOf, worstOf } from './many-operations.ts'
 import {
   AckMode,
   ExpiryMode,
@@ -295,8 +295,8 @@ function restoreKeys(page: SlotPage): SlotPage {
 function ignore(): void {}
 
 function resultOf(requests: readonly SetRequest[], failures: readonly Failure[]): SetManyResult {
-  const [first] = failures
-  if (first === undefined) return { set: requests.length, failed: [], unconfirmed: [], error: null }
+  const error = worstOf(failures.map((failure) => failure.error))
+  if (error === null) return { set: requests.length, failed: [], unconfirmed: [], error: null }
   const inOrder = failures.toSorted((a, b) => a.index - b.index)
   const keyOf = ({ index }: Failure): Buffer => {
     const { key, keyStart, keyEnd } = requests[index] as SetRequest
@@ -306,7 +306,7 @@ function resultOf(requests: readonly SetRequest[], failures: readonly Failure[])
     set: requests.length - failures.length,
     failed: inOrder.map(keyOf),
     unconfirmed: inOrder.filter(({ error }) => error.code === 'NOT_CONFIRMED').map(keyOf),
-    error: first.error,
+    error: failures.length < requests.length ? afterPartialEffect(error) : error,
   }
 }
 

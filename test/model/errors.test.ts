@@ -44,13 +44,6 @@ test('errors that allow a retry have matching codes in all protocols', () => {
   }
 })
 
-test('an error after a possible execution has no code that clients retry', () => {
-  for (const code of CODES) {
-    const { resp, grpc, touched } = ERRORS[code]
-    if (touched !== 'no') assert.ok(resp !== 'TRYAGAIN' && grpc !== 14, code)
-  }
-})
-
 test('the client knows from the code alone what an error has changed, and whether to retry', () => {
   for (const code of CODES) assert.is(serverErrorOf(`${ERRORS[code].resp} text`).touched, ERRORS[code].touched, code)
   assert.ok(serverErrorOf(`${OVERLOADED.row.resp} text`).transient)

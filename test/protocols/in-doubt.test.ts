@@ -1,105 +1,86 @@
 /**
- * Errors in all protocols while a slot has no certain primary: no member could execute the request
- * in time, a write may have been executed, or a minority partition rejects writes. Each response
- * has the matching error code.
+ * The statuses of every fault of the server, in all protocols. Clients and proxies repeat a request
+ * after some of them, so these must mean that nothing was executed.
  */
-import { status } from '@grpc/grpc-js'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { CacheError, type ErrorCode, publicCode } from '../../src/model/errors.ts'
-import { FakeCache } from '../support/fake-cache.ts'
-import { call } from '../support/http-client.ts'
-import type { Failure } from './grpc/grpc-client.ts'
-import { withServer as withGrpc } from './grpc/running.ts'
-import { httpServer } from './http/harness.ts'
-import { startServer } from './resp/harness.ts'
-import { withServer as withText } from './text/running.ts'
+import { PART_KEYS } from '../../src/commands/execute/long-command.ts'
+import { CacheError, ERRORS, type ErrorCode, publicCode } from '../../src/model/errors.ts'
+import { accessWith } from '../support/access.ts'
+import { localCache } from '../support/local-cache.ts'
+import { type Request, startAllServers } from './all-servers.ts'
+import { withCluster, withMethod } from './resp/harness.ts'
 
-const test = suite('doubtful primary')
+const test = suite('statuses in doubt')
 
-const DOUBTS: readonly {
-  readonly code: ErrorCode
-  readonly message: string
-  readonly http: number
-  readonly resp: string
-  readonly grpc: status
-}[] = [
-  {
-    code: 'TRY_AGAIN',
-    message: 'no member could answer for the key within 5000 ms',
-    http: 503,
-    resp: 'TRYAGAIN',
-    grpc: status.UNAVAILABLE,
-  },
-  {
-    code: 'OUTCOME_UNKNOWN',
-    message: 'the link to b broke before it answered: the write may have been executed',
-    http: 503,
-    resp: 'OUTCOMEUNKNOWN',
-    grpc: status.UNKNOWN,
-  },
-  {
-    code: 'PARTITIONED',
-    message: 'this member sees less than half of the cluster: writes are refused',
-    http: 503,
-    resp: 'CLUSTERDOWN',
-    grpc: status.UNAVAILABLE,
-  },
-]
+const FAULTS = (Object.keys(ERRORS) as ErrorCode[]).filter((code) => ERRORS[code].fault === 'server')
+const INVITES_RETRY = /^503 |"code":14,|^-TRYAGAIN/m
+const [good, bad] = [Buffer.from('good'), Buffer.from('bad')]
 
-for (const { code, message, http, resp, grpc } of DOUBTS) {
-  const failing = (): FakeCache => {
-    const cache = new FakeCache()
-    cache.failure = new CacheError(code, message)
-    return cache
+/** Calls `check` for each fault. Writes of the key `bad` and calls to other members fail with it. */
+async function forEachFault(check: (code: ErrorCode, ask: (request: Request) => Promise<string>) => Promise<void>) {
+  let error = new CacheError('INTERNAL', '')
+  const { cache } = localCache()
+  const execute = cache.execute.bind(cache)
+  cache.execute = (operation, done) =>
+    operation.key.subarray(operation.keyStart, operation.keyEnd).equals(bad)
+      ? done(error, null)
+      : execute(operation, done)
+  const inCluster = withCluster(cache, { alone: false, ask: (_members, _call, _question, done) => done(error, null) })
+  const access = accessWith('user default on nopass ~* +@all\nuser app on >pw ~* &* +@all')
+  const servers = await startAllServers(withMethod(inCluster, 'execute', cache.execute), access)
+  try {
+    for (const code of FAULTS) {
+      error = new CacheError(code, 'Failed')
+      await check(code, async (request) => {
+        await servers.ask(['resp', 'SET good 1'], 'app')
+        return servers.ask(request, 'app')
+      })
+    }
+  } finally {
+    await servers.close()
   }
-
-  test(`${code} over HTTP is ${http} with the stable code`, async () => {
-    const server = httpServer({ cache: failing() })
-    try {
-      const port = await server.listen('127.0.0.1', 0)
-      for (const [path, options] of [
-        ['/v1/k', { method: 'PUT', body: 'v' }],
-        ['/v1/keys/k', { method: 'DELETE' }],
-        ['/v1/k', { method: 'DELETE' }],
-      ] as const) {
-        const answer = await call(port, path, options)
-        const { error } = JSON.parse(answer.text)
-        assert.equal(
-          [answer.status, error.code ?? error, answer.text.includes(message)],
-          [http, publicCode(code), true],
-          path,
-        )
-      }
-    } finally {
-      await server.close(100)
-    }
-  })
-
-  test(`${code} over RESP is an error with the prefix ${resp}`, async () => {
-    const running = await startServer({ cache: failing() })
-    try {
-      const client = await running.client()
-      for (const command of ['SET k v', 'INCR k', 'APPEND k v', 'GETDEL k'])
-        await client.ask(command, `-${resp} ${message}\r\n`)
-    } finally {
-      await running.close()
-    }
-  })
-
-  test(`${code} in the text protocol is an error message`, () =>
-    withText(async ({ client, cache }) => {
-      cache.failure = new CacheError(code, message)
-      const sentence = message.charAt(0).toUpperCase() + message.slice(1)
-      assert.equal(await client.send('SET k v\nDELETE k\n').lines(2), [`ERROR: ${sentence}`, `ERROR: ${sentence}`])
-    }))
-
-  test(`${code} over gRPC is ${status[grpc]} with the stable code`, () =>
-    withGrpc({}, async ({ client, cache }) => {
-      cache.failure = new CacheError(code, message)
-      const failure = await client.call<Failure>('Set', { key: Buffer.from('k'), value: Buffer.from('v') })
-      assert.equal([failure.code, failure.name], [grpc, publicCode(code)])
-    }))
 }
+
+test('only an error after which nothing was executed invites a retry', () =>
+  forEachFault(async (code, ask) => {
+    const { http, resp, grpc, touched } = ERRORS[code]
+    const named = `"${publicCode(code)}"`
+    const requests: [Request, string][] = [
+      [['http', 'POST /incr/bad'], `^${http} .*${named}`],
+      [['http', 'POST /set', '{"bad":1}'], `^${http} .*${named}`],
+      [['http', 'POST /delete', '["missing","bad"]'], `^${http} .*${named}`],
+      [['http', 'POST /', '["INCR","bad"]'], `^${resp === 'ERR' ? 400 : http} .*"${resp} `],
+      [['grpc', 'Increment', { key: bad }], `"code":${grpc},.*${named}`],
+      [['resp', 'DEL missing bad'], `^-${resp} `],
+      [['resp', 'CLIENT LIST'], `^-${resp} `],
+      [['text', 'SET bad 1'], '^ERROR: Failed'],
+    ]
+    for (const [request, expected] of requests) {
+      const response = await ask(request)
+      assert.match(response, new RegExp(expected, 'm'), `${code}, ${request[1]}: ${response}`)
+      if (touched !== 'no') assert.not.match(response, INVITES_RETRY, `${code}, ${request[1]}: ${response}`)
+    }
+  }))
+
+test('a request of which a part was executed never invites a retry', () =>
+  forEachFault(async (code, ask) => {
+    const requests: Request[] = [
+      ['http', 'POST /set', '{"bad":1,"good":2}'],
+      ['http', 'POST /delete', '["bad","good"]'],
+      ['http', 'POST /', '["MSET","bad",1,"good",2]'],
+      ['http', 'POST /', JSON.stringify(['DEL', ...new Array(PART_KEYS).fill('good'), 'bad'])],
+      ['grpc', 'SetMany', { pairs: [{ key: bad }, { key: good }] }],
+      ['grpc', 'DeleteMany', { keys: [bad, good] }],
+      ['resp', 'DEL bad good'],
+      ['resp', 'MULTI\nMSET bad 1 good 2\nEXEC'],
+      ['resp', 'CLIENT UNPAUSE'],
+    ]
+    for (const request of requests) {
+      const response = await ask(request)
+      assert.not.match(response, INVITES_RETRY, `${code}, ${request[1]}: ${response}`)
+      if (ERRORS[code].http === 503) assert.match(response, /outcome_?unknown/i, `${code}, ${request[1]}: ${response}`)
+    }
+  }))
 
 test.run()

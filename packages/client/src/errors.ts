@@ -62,8 +62,7 @@ export class ServerError extends JackdawError {
 
 /**
  * The write was refused, because the option `ack` requires a replica to acknowledge it and no
- * replica is reachable. If the command has one key, nothing was written. If it has several keys,
- * some of them may have been written, in which case `touched` is `yes`.
+ * replica is reachable. Nothing was written, unless `touched` is `yes`.
  */
 export class NoReplicasError extends ServerError {
   constructor(text: string) {
@@ -106,8 +105,8 @@ function replyCodeOf(text: string): string {
 }
 
 /**
- * The server's error message contains this text if a command with several keys has written some of
- * them and rejected the others.
+ * The `NOREPLICAS` error of a 0.6.0 server contains this text if a command with several keys has
+ * written some of them. Later servers reply with `OUTCOMEUNKNOWN`.
  */
 const PARTLY = 'were written'
 

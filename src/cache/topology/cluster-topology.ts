@@ -160,6 +160,8 @@ export class ClusterTopology implements Topology {
     } else {
       this.#calls.call(found.name, DECOMMISSION, undefined, DECOMMISSION_MS, (failure) => {
         if (failure === null) done(null, found.name)
+        else if (failure === 'lost')
+          done(new CacheError('OUTCOME_UNKNOWN', `${found.name} may be leaving, but did not respond`), null)
         else done(new CacheError('TRY_AGAIN', `${found.name} could not be asked to leave`), null)
       })
     }

@@ -8,7 +8,7 @@
 import { beginEach, executeMany, worstOf } from '../../cache/many-operations.ts'
 import { copyOutcome, type OnOutcome, Op, type Operation, type Outcome } from '../../cache/operation.ts'
 import { SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
-import type { CacheError } from '../../model/errors.ts'
+import { afterPartialEffect, type CacheError } from '../../model/errors.ts'
 import { isSharded } from '../../model/slot.ts'
 import { storedKey } from '../../model/stored-key.ts'
 import type { Arguments } from '../arguments.ts'
@@ -39,7 +39,8 @@ export interface ManyKeysContext {
 
 /**
  * `executed` is the number of leading keys to skip, because the fast path (`KeyBatch`) has already
- * read them. `done` gets a function that writes the reply.
+ * read them. `done` gets a function that writes the reply. `hasWritten` is true if these keys are a
+ * part of a long command, and an earlier part has changed a key.
  */
 export function executeKeys(
   session: Session,
@@ -48,6 +49,7 @@ export function executeKeys(
   args: Arguments,
   executed: number,
   done: (write: (reply: ReplyWriter) => void) => void,
+  hasWritten: boolean = false,
 ): void {
   const { cache, order, boundary } = session
   const { writes } = command
@@ -58,9 +60,9 @@ export function executeKeys(
   for (const operation of operations) adaptTo(session, operation, writes, cache)
   const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
   const isUnit = action.atomic || !isSharded(cache.database) || (writes && operations.length > 1 && cache.cluster.alone)
-  let partly = false
+  let isPartial = hasWritten
   const save = (index: number, outcome: Outcome): void => {
-    partly ||= outcome.written
+    isPartial ||= outcome.written && !isUnit
     if (order.isClosed || held > maxManyBytes) return
     try {
       held += outcomeBytes(outcome)
@@ -76,7 +78,7 @@ export function executeKeys(
         session.answering = command
         if (held > maxManyBytes) reply.error(replyTooLarge(maxManyBytes))
         else if (error === null) action.writeReply(reply, outcomes, args, batched)
-        else reply.error(errorText(error, operations[0]?.code ?? Op.Get, partly && !isUnit))
+        else reply.error(errorText(isPartial ? afterPartialEffect(error) : error, operations[0]?.code ?? Op.Get))
       })
     } catch (fault) {
       boundary.fail(fault)
@@ -127,15 +129,17 @@ export function executeInParts(
       const commands = [{ command, args: part, database }]
       const route = storedKey(database, part.copy(1))
       atomic.run({ session, protocol, commands, watches: [], route }, (error, replies) => {
-        if (error !== null) partReply.writer.error(errorText(error, Op.Get))
+        if (error !== null)
+          partReply.writer.error(errorText(long.hasWritten ? afterPartialEffect(error) : error, Op.Get))
         replied(replies?.[0] ?? partReply.toOwnBuffer())
       })
     } else {
-      executeKeys(session, context, command, part, 0, (write) => {
+      const finish = (write: (reply: ReplyWriter) => void): void => {
         if (order.isClosed) return
         write(partReply.writer)
         replied(partReply.toOwnBuffer())
-      })
+      }
+      executeKeys(session, context, command, part, 0, finish, long.hasWritten)
     }
   }
   next()

@@ -9,7 +9,7 @@ import type { Cluster, MemberCall } from '../../cache/cache.ts'
 import * as proto from '../../generated/peer.ts'
 import { CallKind } from '../../generated/peer.ts'
 import { mapped } from '../../lib/protobuf.ts'
-import { type Done, mapDone } from '../../model/errors.ts'
+import { afterPartialEffect, type Done, mapDone } from '../../model/errors.ts'
 import { argumentsOf } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
@@ -46,11 +46,13 @@ export function membersFor({ session, cache }: Call): readonly string[] {
 
 /**
  * Returns a command action that runs the function `part` at this member and at every other member.
- * `write` receives the results of all members and writes the reply.
+ * `write` receives the results of all members and writes the reply. `isReport` is true if `part`
+ * changes nothing.
  */
 export function onAllMembers(
   part: MemberPart,
   write: (reply: ReplyWriter, results: readonly string[], call: Call) => void,
+  isReport: boolean = false,
 ): SessionCommand {
   const run = (call: Call): void => {
     const own = part(call.args, call.session.server, call.session)
@@ -60,6 +62,7 @@ export function onAllMembers(
         askOthers(
           call,
           mapDone(done, (others) => [own, ...others]),
+          isReport,
         ),
       (reply, results) => write(reply, results, call),
     )
@@ -69,13 +72,16 @@ export function onAllMembers(
 
 /**
  * Asks the other members to execute the command for their own clients, and passes their results to
- * `done`. A member may receive the request twice. If a member does not respond, the call fails with
- * `TRY_AGAIN`, even though the remaining members have executed the command.
+ * `done`. A member may receive the request twice. If a member does not respond, the call fails,
+ * although the remaining members have executed the command.
  */
-export function askOthers(call: Call, done: Done<string[]>): void {
+export function askOthers(call: Call, done: Done<string[]>, isReport: boolean = false): void {
   const { args, cache, session } = call
   const words = Array.from({ length: args.count }, (_, i) => args.copy(i))
-  const answered = mapDone(done, (results: readonly Buffer[]) => results.map(String))
+  const answered: Done<readonly Buffer[]> = (error, results) => {
+    if (error === null) done(null, results.map(String))
+    else done(isReport ? error : afterPartialEffect(error), null)
+  }
   cache.cluster.ask(membersFor(call), PART, words, session.boundary.around(answered))
 }
 

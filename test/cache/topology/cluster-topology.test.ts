@@ -198,7 +198,7 @@ test('a member can be decommissioned by its name or by any of its addresses', ()
   assert.is(decommission('host-b:1'), 'MEMBER_NOT_FOUND')
   assert.is(decommission('10.9.9.9:7946'), null)
   network.failing.set(`b ${DECOMMISSION.kind}`, 'lost')
-  assert.is(decommission('b'), 'TRY_AGAIN')
+  assert.is(decommission('b'), 'OUTCOME_UNKNOWN')
   assert.is(outcomes.length, 12)
 })
 

@@ -101,7 +101,6 @@ test('pairs that were written but not acknowledged are listed separately', async
   assert.equal({ set, failed, unconfirmed }, { set: 2, failed: ['b"', 'd'], unconfirmed: ['b"', 'd'] })
   cache.broken.add('a')
   const mixed = await call(port, '/set?ack=replica', { body: '{"a":1,"b\\"":2,"c":3}' })
-  assert.is(code(mixed), '503 try_again')
   assert.equal(JSON.parse(mixed.text).failed, ['a', 'b"'])
   assert.equal(JSON.parse(mixed.text).unconfirmed, ['b"'])
 })

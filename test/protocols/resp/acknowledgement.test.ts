@@ -111,7 +111,7 @@ test('the reply to a command on several keys reports the greatest effect that it
   const client = await (await open({ cache: withCluster(cache, { alone: false }) })).client()
   await client.ask(
     'CLIENT ACK replica\nMSET none 1 fine 2\nMGET none fine',
-    `+OK\r\n${NO_REPLICAS.replace('\r\n', ' Other keys of the command were written.\r\n')}*2\r\n$-1\r\n$1\r\n2\r\n`,
+    '+OK\r\n-OUTCOMEUNKNOWN a part of the request was executed, and another part failed with no_replicas\r\n*2\r\n$-1\r\n$1\r\n2\r\n',
   )
   await client.ask(
     'MSET none 1 late 2 fine 3\nMGET none late fine',

@@ -207,11 +207,20 @@ test('in a cluster, EXEC executes the commands of each slot together, and errors
     'MULTI\nSET a 1\nSET b{a} 2\nSET {away}c 3\nMGET a b{a} d\nINCR a\nMSET a 5 {away}d 6\nEXEC',
     [
       `+OK\r\n${'+QUEUED\r\n'.repeat(6)}*6\r\n+OK\r\n+OK\r\n-TRYAGAIN nobody serves it\r\n`,
-      '*3\r\n$1\r\n1\r\n$1\r\n2\r\n$-1\r\n:2\r\n-TRYAGAIN nobody serves it\r\n',
+      '*3\r\n$1\r\n1\r\n$1\r\n2\r\n$-1\r\n:2\r\n',
+      '-OUTCOMEUNKNOWN a part of the request was executed, and another part failed with try_again\r\n',
     ].join(''),
   )
   assert.equal(transactions, ['a b{a} a b{a} a a', '{away}c {away}d'])
   await client.ask('GET a', '$1\r\n5\r\n')
+})
+
+test('a script without keys does not fail with TRYAGAIN once it has written', async () => {
+  const client = await (await start(cacheOfCluster((key) => key.includes('{away}')))).client()
+  client.send(
+    `EVAL "redis.call('GET', '{away}')" 0\r\nEVAL "redis.call('INCR', 'a') redis.call('GET', '{away}')" 0\r\n`,
+  )
+  assert.match(await client.readTo('\r\n-OUTCOMEUNKNOWN '), /^-TRYAGAIN /)
 })
 
 test('in a cluster, a command that needs several slots, or a watched key, makes EXEC one transaction', async () => {

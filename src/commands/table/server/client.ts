@@ -100,7 +100,7 @@ export const CLIENT_COMMAND: CommandRow = containerRow(
       'Returns information about all connections.',
       '[TYPE type] [ID id [id ...]]',
       '2.4.0',
-      onAllMembers(list, (reply, lines) => reply.verbatim('txt', lines.join(''))),
+      onAllMembers(list, (reply, lines) => reply.verbatim('txt', lines.join('')), true),
     ),
     row('GETNAME', 2, PLAIN, 'Returns the name of this connection.', '', '2.6.9', ({ session, reply }) => {
       if (session.name === '') reply.nil()

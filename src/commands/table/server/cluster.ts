@@ -65,15 +65,19 @@ const evictionsHere: MemberPart = (_args, server) => {
   return `${info.get('run_id')} ${info.get('evicted_keys') ?? 0}`
 }
 
-const evictions = onAllMembers(evictionsHere, (reply, parts) => {
-  reply.array(parts.length)
-  for (const part of parts) {
-    const [runId = '', count = 0] = part.split(' ')
-    reply.array(2)
-    reply.text(runId)
-    reply.integer(Number(count))
-  }
-})
+const evictions = onAllMembers(
+  evictionsHere,
+  (reply, parts) => {
+    reply.array(parts.length)
+    for (const part of parts) {
+      const [runId = '', count = 0] = part.split(' ')
+      reply.array(2)
+      reply.text(runId)
+      reply.integer(Number(count))
+    }
+  },
+  true,
+)
 
 export const CLUSTER_COMMANDS: readonly CommandRow[] = [
   containerRow('CLUSTER', 'cluster', '3.0.0', 'Container for cluster commands.', [

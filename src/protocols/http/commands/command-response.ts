@@ -7,12 +7,13 @@
  * RESP socket.
  */
 import { SMALL_RESULT_BYTES } from '../../../cache/response-room.ts'
+import { causeOf, codeOf } from '../../../commands/reply-error.ts'
 import { type ErrorCounter, type ReplySink, ReplyWriter } from '../../../commands/reply-writer.ts'
 import type { Session } from '../../../commands/session/session.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'
+import { SERVER_FAULTS } from '../../../model/errors.ts'
 import type { Exchange, ResponseStream } from '../exchange.ts'
 import { JSON_TYPE } from '../request/media-type.ts'
-import { failureStatusOf } from './failure-status.ts'
 import { isErrorReply, ReplyEncoder } from './reply-encoder.ts'
 
 /** Whether an HTTP request has a single command, a pipeline of commands, or a transaction. */
@@ -138,7 +139,8 @@ export class CommandResponse implements ReplySink {
     // An error of a script always gets the status 400, even if it looks like a server fault. The
     // script may have written before it failed, and some proxies would repeat the request after a
     // 503.
-    return this.#session.lastErrorIsOfScript ? 400 : failureStatusOf(buffer)
+    if (this.#session.lastErrorIsOfScript) return 400
+    return SERVER_FAULTS.get(codeOf(causeOf(buffer.toString('latin1', 1, buffer.indexOf('\r\n')))))?.http ?? 400
   }
 
   #write(status: number, isLast: boolean): void {

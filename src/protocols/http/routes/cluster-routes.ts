@@ -257,7 +257,7 @@ export function clusterRoutes(parts: RouteParts): Route[] {
           contents: [{ type: JSON_FORM, schema: LEAVING_SCHEMA, example: { member: 'jackdaw-2', state: 'leaving' } }],
         },
       ],
-      errors: ['MEMBER_NOT_FOUND', 'TRY_AGAIN'],
+      errors: ['MEMBER_NOT_FOUND', 'TRY_AGAIN', 'OUTCOME_UNKNOWN'],
       work: 'constant',
       handle: (exchange) => unregister(parts, exchange),
     },
