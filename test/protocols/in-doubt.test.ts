@@ -5,8 +5,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { PART_KEYS } from '../../src/commands/execute/long-command.ts'
+import { SystemClock } from '../../src/lib/clock.ts'
 import { CacheError, ERRORS, type ErrorCode, publicCode } from '../../src/model/errors.ts'
 import { accessWith } from '../support/access.ts'
+import { call } from '../support/http-client.ts'
 import { localCache } from '../support/local-cache.ts'
 import { type Request, startAllServers } from './all-servers.ts'
 import { withCluster, withMethod } from './resp/harness.ts'
@@ -17,8 +19,17 @@ const FAULTS = (Object.keys(ERRORS) as ErrorCode[]).filter((code) => ERRORS[code
 const INVITES_RETRY = /^503 |"code":14,|^-TRYAGAIN/m
 const [good, bad] = [Buffer.from('good'), Buffer.from('bad')]
 
-/** Calls `check` for each fault. Writes of the key `bad` and calls to other members fail with it. */
-async function forEachFault(check: (code: ErrorCode, ask: (request: Request) => Promise<string>) => Promise<void>) {
+/** Skips the delay of the response to an overload, which is at most a second. */
+class HurriedClock extends SystemClock {
+  override after(ms: number, callback: () => void) {
+    return super.after(ms > 500 && ms <= 1000 ? 0 : ms, callback)
+  }
+}
+
+/** Calls `check` for each fault. The key `bad` and calls to other members fail with it. */
+async function forEachFault(
+  check: (code: ErrorCode, ask: (request: Request) => Promise<string>, httpPort: number) => Promise<void>,
+) {
   let error = new CacheError('INTERNAL', '')
   const { cache } = localCache()
   const execute = cache.execute.bind(cache)
@@ -28,14 +39,24 @@ async function forEachFault(check: (code: ErrorCode, ask: (request: Request) => 
       : execute(operation, done)
   const inCluster = withCluster(cache, { alone: false, ask: (_members, _call, _question, done) => done(error, null) })
   const access = accessWith('user default on nopass ~* +@all\nuser app on >pw ~* &* +@all')
-  const servers = await startAllServers(withMethod(inCluster, 'execute', cache.execute), access)
+  const servers = await startAllServers(
+    withMethod(inCluster, 'execute', cache.execute),
+    access,
+    undefined,
+    undefined,
+    new HurriedClock(),
+  )
   try {
     for (const code of FAULTS) {
       error = new CacheError(code, 'Failed')
-      await check(code, async (request) => {
-        await servers.ask(['resp', 'SET good 1'], 'app')
-        return servers.ask(request, 'app')
-      })
+      await check(
+        code,
+        async (request) => {
+          await servers.ask(['resp', 'SET good 1'], 'app')
+          return servers.ask(request, 'app')
+        },
+        servers.ports.http,
+      )
     }
   } finally {
     await servers.close()
@@ -61,6 +82,16 @@ test('only an error after which nothing was executed invites a retry', () =>
       assert.match(response, new RegExp(expected, 'm'), `${code}, ${request[1]}: ${response}`)
       if (touched !== 'no') assert.not.match(response, INVITES_RETRY, `${code}, ${request[1]}: ${response}`)
     }
+  }))
+
+test('only the errors of an overload have Retry-After', () =>
+  forEachFault(async (code, _ask, port) => {
+    const responses = await Promise.all(
+      ['/incr/bad', '/set'].map((path) => call(port, path, { body: path === '/set' ? '{"bad":1}' : '' })),
+    )
+    const expected = code === 'BUSY' || code === 'TOO_MUCH_INPUT' ? '1' : undefined
+    for (const { status, headers } of responses)
+      assert.equal([status, headers['retry-after']], [ERRORS[code].http, expected], code)
   }))
 
 test('a request of which a part was executed never invites a retry', () =>

@@ -20,12 +20,11 @@ import type { Room } from '../../connections/room-queue.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { Entry } from '../../model/entry.ts'
-import { CacheError, type Done, publicCode } from '../../model/errors.ts'
+import { CacheError, type Done, type ErrorCode, publicCode } from '../../model/errors.ts'
 import { Timing } from '../../model/timing.ts'
 import type { FinishedRequest, RequestLog } from '../../observability/request-log.ts'
 import { ErrorBoundary, rethrowIfFatal } from '../../requests/error-boundary.ts'
 import type { UserCache } from '../../requests/user-cache.ts'
-import { OVERLOADED } from '../../requests/work-limit.ts'
 import type { HttpConnection } from './connection.ts'
 import { commandErrorBody, errorBody, toCacheError } from './error-response.ts'
 import type { HttpCounters, HttpRoute } from './http-stats.ts'
@@ -47,6 +46,7 @@ const CHALLENGE = 'Basic realm="Jackdaw", charset="UTF-8"'
  * sooner than that, or clients that ignore the header would keep the member busy with refusals.
  */
 const RETRY_AFTER_S = 1
+const OVERLOAD_CODES: ReadonlySet<ErrorCode> = new Set(['BUSY', 'TOO_MUCH_INPUT'])
 const UNKNOWN_HOST =
   'without a login, browsers are served only under an IP address, localhost and the names in the allowedHosts option: add this host name to it, or set a password'
 const PUBLIC_NAME =
@@ -346,28 +346,26 @@ export class Exchange implements Requester {
   fail(cause: unknown): void {
     rethrowIfFatal(cause)
     const error = toCacheError(cause)
-    if (error !== OVERLOADED && error.code !== 'TOO_MUCH_INPUT') {
-      this.#sendError(error)
+    if (!OVERLOAD_CODES.has(error.code)) {
+      this.sendError(error)
       return
     }
     this.#connection.dropRequest()
-    const send = (): void => this.header('retry-after', String(RETRY_AFTER_S)).#sendError(error)
+    const send = (): void => this.sendError(error)
     this.context.clock.after(1000 * RETRY_AFTER_S - this.#timing.update().durationMs, this.boundary.around(send))
   }
 
-  #sendError(error: CacheError): void {
+  /** Sends an error response at once. Routes call `fail`, unless they build their own `body`. */
+  sendError(error: CacheError, body?: string): void {
     if (error.code === 'INTERNAL')
       this.context.logger.error({ err: error.cause ?? error, route: this.route }, 'request failed')
     if (error.code === 'UNAUTHENTICATED') this.header('www-authenticate', CHALLENGE)
-    if (error.code !== 'KEY_NOT_FOUND') this.reportRefusal(error)
-    this.send(error.row.http, JSON_TYPE, this.#hasCommands ? commandErrorBody(error) : errorBody(error))
+    if (OVERLOAD_CODES.has(error.code)) this.header('retry-after', String(RETRY_AFTER_S))
+    if (error.code !== 'KEY_NOT_FOUND') this.#reportRefusal(error)
+    this.send(error.row.http, JSON_TYPE, body ?? (this.#hasCommands ? commandErrorBody(error) : errorBody(error)))
   }
 
-  /**
-   * Records an error in the log of refused commands. The method `fail` already does that, so a
-   * route needs to call `reportRefusal` only if it builds its own error response.
-   */
-  reportRefusal({ code, reason }: CacheError): void {
+  #reportRefusal({ code, reason }: CacheError): void {
     const route = this.#route
     const { name } = this.#connection
     // A 404 or 401 response to a browser is routine: browsers request icons that do not exist, and

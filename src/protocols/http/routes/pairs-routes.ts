@@ -292,9 +292,8 @@ function sendResult(exchange: Exchange, result: SetManyResult): void {
     return
   }
   const written = unconfirmed.length === 0 ? '' : `,"unconfirmed":${keyList(unconfirmed)}`
-  exchange.reportRefusal(error)
   const body = `{"error":${errorObject(error)},"set":${set},"failed":${keyList(failed)}${written}}`
-  exchange.send(error.row.http, JSON_TYPE, body)
+  exchange.sendError(error, body)
 }
 
 function keyList(keys: readonly Buffer[]): string {
