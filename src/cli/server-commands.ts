@@ -90,10 +90,16 @@ async function invalidate({
   const prefix = operands[0] as string | undefined
   if ((prefix === undefined) === (options.tags === undefined)) throw new UsageError('give either a prefix or --tags')
   if (prefix?.endsWith('*')) terminal.say('a prefix is not a pattern, so * matches only itself: omit it')
-  const group = prefix === undefined ? ['TAG', ...(options.tags ?? [])] : ['PREFIX', prefix]
-  const words = ['INVALIDATE', ...(options.dryRun ? ['DRYRUN'] : []), ...group]
-  const reply = await client.command(words, { idempotent: true })
-  if (json) await terminal.writeJson(options.dryRun ? { keys: reply } : { invalidated: true })
-  else if (options.dryRun) await terminal.write(`${reply}\n`)
+  const { tags = [] } = options
+  if (options.dryRun) {
+    const group = prefix === undefined ? ['TAG', ...tags] : ['PREFIX', prefix]
+    const keys = await client.command(['INVALIDATE', 'DRYRUN', ...group], { idempotent: true })
+    await (json ? terminal.writeJson({ keys }) : terminal.write(`${keys}\n`))
+    return EXIT.ok
+  }
+  const { unreached } = await (prefix === undefined ? client.invalidateTags(tags) : client.invalidatePrefix(prefix))
+  if (json) await terminal.writeJson({ invalidated: true, unreached })
+  else if (unreached.length > 0)
+    terminal.say(`invalidated; ${unreached.join(', ')} did not respond and will follow later`)
   return EXIT.ok
 }

@@ -212,7 +212,7 @@ test('two of three expected members serve collections, databases, tags and inval
     await client.ask('SELECT 1\nEXISTS hash', '+OK\r\n:0\r\n')
     await client.ask('SET tagged value TAGS 1 red\nSET user:1 value', '+OK\r\n+OK\r\n')
     // An invalidation takes effect, and its reply names the missing member.
-    const invalidated = '-PARTIAL invalidated, but jackdaw-2 did not respond and will follow later\r\n'
+    const invalidated = '+OK unreached: jackdaw-2\r\n'
     await client.ask('INVALIDATE TAG red\nEXISTS tagged', `${invalidated}:0\r\n`)
     await client.ask('INVALIDATE PREFIX user:\nEXISTS user:1', `${invalidated}:0\r\n`)
     await client.ask('FLUSHALL', '-PARTIAL flushed, but jackdaw-2 did not respond: their keys may come back\r\n')

@@ -91,8 +91,9 @@ const CALLS_AT_A_TIME = 64
  */
 const BYTES_AT_A_TIME = 4 * 1024 * 1024
 const DEFAULT_LEASE_MS = 10_000
-/** The members that an INVALIDATE has not reached. */
-const UNREACHED = /^PARTIAL invalidated, but (.+) did not respond/
+/** The members that an INVALIDATE has not reached, in its status and in the error of 0.6.0. */
+const UNREACHED = /^OK unreached: (.+)/
+const UNREACHED_ERROR = /^PARTIAL invalidated, but (.+) did not respond/
 const NO_KEY = -2
 const NO_EXPIRY = -1
 
@@ -707,13 +708,13 @@ export class JackdawClient {
 
   async #invalidate(command: Command, options: CallOptions): Promise<InvalidationResult> {
     try {
-      await this.#sender.one(command, { effect: 'repeatable' }, options)
-      return { unreached: [] }
+      const status = await this.#sender.one(command, { effect: 'repeatable' }, options)
+      return { unreached: UNREACHED.exec(String(status))?.[1]?.split(', ') ?? [] }
     } catch (error) {
-      // Look for the server's error reply, which names the unreachable members. If the command was
+      // A server of 0.6.0 names the unreached members in an error reply. If the command was
       // retried, that reply is wrapped in an `OutcomeUnknownError` as its `cause`.
       const reply = error instanceof OutcomeUnknownError ? error.cause : error
-      const names = reply instanceof ServerError ? UNREACHED.exec(reply.message)?.[1] : undefined
+      const names = reply instanceof ServerError ? UNREACHED_ERROR.exec(reply.message)?.[1] : undefined
       if (names === undefined) throw error
       return { unreached: names.split(', ') }
     }

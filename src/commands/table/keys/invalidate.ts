@@ -49,10 +49,8 @@ function runInvalidate(call: Call): void {
       return
     }
     const { unreached } = result
-    // Do not change the text of the error reply below, because client libraries parse it to learn
-    // which members were not reached.
-    if (unreached.length === 0) later.reply.ok()
-    else later.reply.error(`PARTIAL invalidated, but ${unreached.join(', ')} did not respond and will follow later`)
+    // The Node.js client parses this status.
+    later.reply.simple(unreached.length === 0 ? 'OK' : `OK unreached: ${unreached.join(', ')}`)
     later.finish()
   }
   if (isDryRun) call.cache.count(group, counted)
