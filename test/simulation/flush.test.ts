@@ -87,6 +87,7 @@ for (let seed = 1; seed <= 2; seed++) {
     run.clock.advance(seed % 2 === 0 ? 500 : 15_000)
     const { unreached } = flush(run, others[0] as Instance)
     assert.equal(unreached, [alone.name])
+    assert.is(others[0]?.node.cache.cluster.mayUndoFlush(unreached), seed % 2 === 0, 'only until the failover')
     run.clock.advance(5000)
     run.network.joinAll()
     run.untilAgreed(90_000)

@@ -64,6 +64,7 @@ export class FakeCache implements Cache {
     cachedNowMs: 0,
     ask: (_members, _call, _question, done) => done(null, []),
     answer: () => {},
+    mayUndoFlush: (unreached) => unreached.length > 0,
     sizes: (done) => done(null, []),
     sizesHere: () => [],
     publish: () => assert.fail('messages are not faked'),

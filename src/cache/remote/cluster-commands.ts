@@ -12,6 +12,7 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import { DATABASES } from '../../model/stored-key.ts'
 import { hashTags, MAX_TAGS, type TagRule } from '../../model/tags.ts'
 import { compareStamps, laterStamp, MAX_COUNTER, type Stamp } from '../../model/version.ts'
+import { isBallot } from '../../placement/index.ts'
 import type { Cluster, DatabaseSize, FlushResult, Subscriber } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { DiskWait, notOnDisk } from '../execute/disk-wait.ts'
@@ -143,6 +144,22 @@ export class ClusterCommands implements Cluster {
       this.#flushHere(stamp, database)
       this.#tellOthers(FLUSH, { stamp, database }, unreached, done)
     })
+  }
+
+  /**
+   * An unreached member learns of the flush as soon as it connects to a member that has it. So its
+   * keys matter only while a slot has not failed over, or if the flush has missed at least half of
+   * the live members, which could then take over without it.
+   */
+  mayUndoFlush(unreached: readonly string[]): boolean {
+    if (unreached.length === 0) return false
+    const live = this.others.filter((name) => unreached.includes(name))
+    if (2 * live.length > this.others.length) return true
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      const term = this.#context.ownership.term(slot)
+      if (term === null || isBallot(term) || unreached.includes(term.name)) return true
+    }
+    return false
   }
 
   /**

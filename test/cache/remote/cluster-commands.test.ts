@@ -320,6 +320,16 @@ for (const failure of ['unreachable', 'busy', 'lost', 'refused'] as const) {
   })
 }
 
+test('silent members may undo a flush if one is a primary, or if they are half of the live members', () => {
+  const cluster = new CacheCluster()
+  const { terms } = cluster.member('a')
+  const mayUndo = (...unreached: string[]): boolean => cluster.cache('a').cluster.mayUndoFlush(unreached)
+  for (const slot of cluster.owners.keys()) terms.set(slot, { name: 'a', generation: 1 } as Term)
+  assert.equal([mayUndo('b'), mayUndo('b', 'dead'), mayUndo('b', 'c')], [false, false, true])
+  terms.set(7, { name: 'dead', generation: 1 } as Term)
+  assert.equal([mayUndo('b'), mayUndo('dead')], [false, true])
+})
+
 test('a flush removes entries of a member whose clock is ahead, and its later writes stay', () => {
   const cluster = new CacheCluster()
   const slot = slotOf(Buffer.from('k'))
