@@ -31,7 +31,7 @@ const ALLOWED: Readonly<Record<string, string>> = {
   placement: 'model generated lib npm:hashring',
   transport: 'model generated lib npm:@grpc',
   access: 'lib',
-  scripting: 'lib',
+  scripting: 'model lib',
   config: 'lib',
   rdb: 'lib',
   model: 'generated lib',

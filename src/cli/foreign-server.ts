@@ -5,6 +5,7 @@ import {
   type StoredEntry,
   ValueTooLargeError,
 } from '../../packages/client/src/index.ts'
+import { OVER_LIMIT } from '../model/errors.ts'
 
 export function isUnknownCommand(error: unknown): boolean {
   return error instanceof ServerError && error.message.includes('unknown command')
@@ -19,7 +20,7 @@ export function isUnreadableDump(error: unknown): boolean {
 
 /** True if the key, the value or an argument exceeds a limit of the server. */
 export function isTooLarge(error: unknown): boolean {
-  return error instanceof ValueTooLargeError || (error instanceof ServerError && error.replyCode === 'OVERLIMIT')
+  return error instanceof ValueTooLargeError || (error instanceof ServerError && error.replyCode === OVER_LIMIT)
 }
 
 /**

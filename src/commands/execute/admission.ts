@@ -4,6 +4,7 @@
  * throws a `ReplyError`.
  */
 
+import { overLimit } from '../../model/errors.ts'
 import type { Arguments } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
 import type { Session } from '../session/session.ts'
@@ -61,7 +62,7 @@ function checkPermission(session: Session, command: ResolvedCommand, args: Argum
 /** Throws if a command has more than `MAX_DIRECT_ARGUMENTS`. */
 export function checkArgumentCount(args: Arguments): void {
   if (args.count > MAX_DIRECT_ARGUMENTS)
-    throw new ReplyError(`OVERLIMIT too many arguments: the limit is ${MAX_DIRECT_ARGUMENTS}`)
+    throw new ReplyError(overLimit(`too many arguments: the limit is ${MAX_DIRECT_ARGUMENTS}`))
 }
 
 /**
@@ -71,5 +72,5 @@ export function checkArgumentCount(args: Arguments): void {
 export function checkKeyCount(command: ResolvedCommand, args: Arguments, limitBytes: number): void {
   if ((args.count - 1) * OPERATION_OVERHEAD_BYTES <= limitBytes) return
   const keys = Math.floor(limitBytes / OPERATION_OVERHEAD_BYTES / Math.max(1, command.row.keys[2]))
-  throw new ReplyError(`OVERLIMIT too many keys for '${command.name}': the limit is ${keys}`)
+  throw new ReplyError(overLimit(`too many keys for '${command.name}': the limit is ${keys}`))
 }

@@ -16,7 +16,7 @@ export const AFTER_REFUSAL: string = failureText('EARLIER_COMMAND_REFUSED', Op.G
 const LIMIT = new RegExp(`\\b(${[...LIMIT_CODES].join('|')})\\b`)
 /** Lua reports a lack of memory only as text. */
 const NO_LUA_MEMORY = /^ERR (Error (running|compiling) script.*|user_script:\d+: )?not enough memory/
-const CODE_LAST = /^-ERR (.*) \[(ERR|OVERLIMIT|BACKLOGFULL)\]\r\n$/s
+const CODE_LAST = new RegExp(`^-ERR (.*) \\[(ERR|${[...LIMIT_CODES].join('|')})\\]\\r\\n$`, 's')
 
 /** `error` is the text of an error reply, or `null` for any other reply. */
 export function isLimitError(error: string | null): boolean {

@@ -10,6 +10,7 @@ import type { User } from '../../access/index.ts'
 import type { Cache } from '../../cache/cache.ts'
 import { Op } from '../../cache/operation.ts'
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { overLimit } from '../../model/errors.ts'
 import { type Arguments, readArguments } from '../arguments.ts'
 import { DISCARDED_BECAUSE, ReplyError } from '../reply-error.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
@@ -122,13 +123,13 @@ export class MultiQueue {
     for (let i = 0; i < args.count; i++) packedBytes += 4 + args.length(i)
     this.#bytes += packedBytes + QUEUED_OVERHEAD_BYTES
     if (this.#bytes > this.#maxBytes) {
-      throw new ReplyError(`OVERLIMIT the transaction is over the limit of ${this.#maxBytes} bytes`)
+      throw new ReplyError(overLimit(`the transaction is over the limit of ${this.#maxBytes} bytes`))
     }
     const bytesPerArgument = command.action.kind === 'many' ? OPERATION_OVERHEAD_BYTES : ARGUMENT_OVERHEAD_BYTES
     this.#executionBytes += EXECUTION_OVERHEAD_BYTES + (args.count - 1) * bytesPerArgument
     if (this.#executionBytes > this.#maxExecutionBytes) {
       throw new ReplyError(
-        'OVERLIMIT the transaction has too many commands or keys for the memory of this member: split it',
+        overLimit('the transaction has too many commands or keys for the memory of this member: split it'),
       )
     }
     if (this.#lastChunk.length + packedBytes > CHUNK_BYTES) {

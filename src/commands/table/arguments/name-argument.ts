@@ -4,6 +4,7 @@
  */
 import type { Limits } from '../../../cache/cache.ts'
 import { backtrackBytes } from '../../../lib/glob.ts'
+import { overLimit } from '../../../model/errors.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError } from '../../reply-error.ts'
 
@@ -15,7 +16,7 @@ const MAX_BACKTRACK_BYTES = 256
  */
 export function patternArgument(args: Arguments, i: number, { maxKeyBytes }: Pick<Limits, 'maxKeyBytes'>): Buffer {
   if (args.length(i) > 2 * maxKeyBytes)
-    throw new ReplyError(`OVERLIMIT pattern is too long, the limit is ${2 * maxKeyBytes} bytes`)
+    throw new ReplyError(overLimit(`pattern is too long, the limit is ${2 * maxKeyBytes} bytes`))
   return args.bytes(i)
 }
 
@@ -26,12 +27,12 @@ export function patternArgument(args: Arguments, i: number, { maxKeyBytes }: Pic
 export function cheapPatternArgument(args: Arguments, i: number, limits: Limits): Buffer {
   const pattern = patternArgument(args, i, limits)
   if (backtrackBytes(pattern) > MAX_BACKTRACK_BYTES)
-    throw new ReplyError(`OVERLIMIT pattern is too costly, the limit is ${MAX_BACKTRACK_BYTES} bytes after each *`)
+    throw new ReplyError(overLimit(`pattern is too costly, the limit is ${MAX_BACKTRACK_BYTES} bytes after each *`))
   return pattern
 }
 
 /** Throws `ReplyError` if the name of the channel in argument `i` is too long. */
 export function checkChannel(args: Arguments, i: number, { maxKeyBytes }: Limits): void {
   if (args.length(i) > maxKeyBytes)
-    throw new ReplyError(`OVERLIMIT channel is too long, the limit is ${maxKeyBytes} bytes`)
+    throw new ReplyError(overLimit(`channel is too long, the limit is ${maxKeyBytes} bytes`))
 }

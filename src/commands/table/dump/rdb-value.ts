@@ -23,7 +23,7 @@ import {
 import { ByteReader, ByteWriter, MalformedError } from '../../../lib/bytes.ts'
 import { tableOf } from '../../../lib/codes.ts'
 import { type Entry, isCollection, ValueKind } from '../../../model/entry.ts'
-import { CacheError, ERRORS } from '../../../model/errors.ts'
+import { CacheError, ERRORS, overLimit } from '../../../model/errors.ts'
 import type { CollectionKind } from '../../../model/item.ts'
 import { Cost, work } from '../../../model/work.ts'
 import { type Each, readIntset, readListpack, readZiplist } from '../../../rdb/compact-lists.ts'
@@ -53,7 +53,9 @@ const FOOTER_BYTES = 2 + CHECKSUM_BYTES
  * would let a small request use the whole work budget.
  */
 const MAX_EXTRA_ITEMS = 250_000
-const TOO_MANY_ITEMS = `OVERLIMIT the value is over the limit of one item per byte plus ${MAX_EXTRA_ITEMS} items for RESTORE: dump it with rdbcompression no`
+const TOO_MANY_ITEMS = overLimit(
+  `the value is over the limit of one item per byte plus ${MAX_EXTRA_ITEMS} items for RESTORE: dump it with rdbcompression no`,
+)
 
 const TYPE_STRING = 0
 const TYPE_LIST = 1
@@ -342,7 +344,7 @@ class ValueLoader {
   #checkItem(bytes: number): void {
     if (bytes > this.#maxItemBytes)
       throw new ReplyError(
-        `OVERLIMIT an item has ${bytes} bytes, over the limit of ${this.#maxItemBytes} (maxValueBytes)`,
+        overLimit(`an item has ${bytes} bytes, over the limit of ${this.#maxItemBytes} (maxValueBytes)`),
       )
   }
 

@@ -4,6 +4,7 @@
  */
 
 import { Op } from '../../../cache/operation.ts'
+import { overLimit } from '../../../model/errors.ts'
 import { membersFor } from '../../execute/member-commands.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import { type TrackedClient, type TrackingOptions, userOf } from '../../session/tracked-client.ts'
@@ -168,7 +169,7 @@ function refuse(
     throw new ReplyError(`ERR Prefix '${prefix}' overlaps with ${which} prefix '${other}'. ${rule}`, 'latin1')
   }
   if ([...known, ...prefixes].reduce((sum, prefix) => sum + prefix.length, 0) > MAX_PREFIX_BYTES)
-    throw new ReplyError(`OVERLIMIT the prefixes of a client are limited to ${MAX_PREFIX_BYTES} bytes in all`)
+    throw new ReplyError(overLimit(`the prefixes of a client are limited to ${MAX_PREFIX_BYTES} bytes in all`))
 }
 
 function switched(what: string): string {

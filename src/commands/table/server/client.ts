@@ -3,6 +3,7 @@
  */
 
 import { ACK_MODES, MAX_STALE_MS } from '../../../cache/operation.ts'
+import { overLimit } from '../../../model/errors.ts'
 import type { Arguments } from '../../arguments.ts'
 import { onAllMembers } from '../../execute/member-commands.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
@@ -212,7 +213,7 @@ export function nameOf(args: Arguments, i: number): string {
 
 /** Returns `null` unless the argument is printable ASCII without spaces. */
 function printable(args: Arguments, i: number): string | null {
-  if (args.length(i) > MAX_NAME_BYTES) throw new ReplyError(`OVERLIMIT a name may have ${MAX_NAME_BYTES} bytes`)
+  if (args.length(i) > MAX_NAME_BYTES) throw new ReplyError(overLimit(`a name may have ${MAX_NAME_BYTES} bytes`))
   const text = args.text(i, 'latin1')
   return /^[!-~]*$/.test(text) ? text : null
 }

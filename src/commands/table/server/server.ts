@@ -5,7 +5,7 @@
 import { DEFAULT_USER } from '../../../access/index.ts'
 import type { DatabaseSize } from '../../../cache/cache.ts'
 import { matchesGlob } from '../../../lib/glob.ts'
-import type { Done } from '../../../model/errors.ts'
+import { type Done, overLimit } from '../../../model/errors.ts'
 import { SLOT_COUNT } from '../../../model/slot.ts'
 import type { Arguments } from '../../arguments.ts'
 import { askOthers } from '../../execute/member-commands.ts'
@@ -267,7 +267,7 @@ function lolwut({ args, session, reply }: Call): void {
 
 function configGet(call: Call): void {
   const { args, session, cache } = call
-  if (args.count - 2 > MAX_PATTERNS) throw new ReplyError(`OVERLIMIT too many patterns: the limit is ${MAX_PATTERNS}`)
+  if (args.count - 2 > MAX_PATTERNS) throw new ReplyError(overLimit(`too many patterns: the limit is ${MAX_PATTERNS}`))
   const { settings, keyspaceEvents } = session.server
   const found = new Set<string>()
   for (let i = 2; i < args.count; i++) {

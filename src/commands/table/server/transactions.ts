@@ -6,7 +6,7 @@
  * be notified of changes.
  */
 import { Flag, Op, Operation } from '../../../cache/operation.ts'
-import type { CacheError } from '../../../model/errors.ts'
+import { type CacheError, overLimit } from '../../../model/errors.ts'
 import { storedKey } from '../../../model/stored-key.ts'
 import { ReplyError } from '../../reply-error.ts'
 import { ALL_KEYS, NO_KEY, probes } from '../builders.ts'
@@ -20,7 +20,7 @@ const MAX_WATCHES = 10_000
  * flight at a time.
  */
 const WATCHES_IN_FLIGHT = 128
-const TOO_MANY_WATCHES = `OVERLIMIT a client may watch ${MAX_WATCHES} keys`
+const TOO_MANY_WATCHES = overLimit(`a client may watch ${MAX_WATCHES} keys`)
 
 export const TRANSACTION_COMMANDS: readonly CommandRow[] = [
   {

@@ -11,7 +11,7 @@
 import { isUtf8 } from 'node:buffer'
 import { Arguments, argumentTooLong, MAX_ARGUMENTS } from '../../../commands/arguments.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
-import { CacheError } from '../../../model/errors.ts'
+import { CacheError, overLimit } from '../../../model/errors.ts'
 import { CLOSE_BRACKET, COMMA, JsonScanner, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../../requests/json-scanner.ts'
 
 const FIRST_OF_NULL = 0x6e
@@ -109,8 +109,8 @@ export class CommandReader {
         end = start + text.copy(this.#body, start)
       }
     }
-    if (end - start > this.#maxArgumentBytes) return `OVERLIMIT ${argumentTooLong(end - start, this.#maxArgumentBytes)}`
-    if (this.args.count === MAX_ARGUMENTS) return `OVERLIMIT too many arguments: the limit is ${MAX_ARGUMENTS}`
+    if (end - start > this.#maxArgumentBytes) return overLimit(argumentTooLong(end - start, this.#maxArgumentBytes))
+    if (this.args.count === MAX_ARGUMENTS) return overLimit(`too many arguments: the limit is ${MAX_ARGUMENTS}`)
     this.args.add(start, end)
     return null
   }

@@ -20,6 +20,7 @@
 import { Arguments, argumentTooLong, MAX_ARGUMENTS, PAYLOAD_AT } from '../../../commands/arguments.ts'
 import { buffers, MIN_POOLED_BYTES } from '../../../lib/buffer-pool.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
+import { overLimit } from '../../../model/errors.ts'
 import type { RequestBatch } from '../../../model/request-batch.ts'
 import { type BatchLimits, type OperationParser, parseBatch } from './batch-parser.ts'
 import { splitWords } from './inline.ts'
@@ -361,7 +362,7 @@ export class Parser {
   }
 
   #refuse(reason: string): void {
-    this.refusal = `OVERLIMIT ${reason}`
+    this.refusal = overLimit(reason)
     this.#skippedBytes = 0
     this.#droppedBytes = 0
     this.args.reset(NO_BYTES)
