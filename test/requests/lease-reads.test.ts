@@ -309,6 +309,25 @@ for (const [words, expected] of Object.entries({ 'INVALIDATE TAG y': 2, 'DEL k':
   })
 }
 
+scene(
+  'getOrCompute: tags can come from the result, and an invalidation during the computation wins',
+  async ({ open }) => {
+    const [client, other] = [open(), open()]
+    const isStored = async (during: () => Promise<unknown>, leaseMs?: number): Promise<boolean> => {
+      await client.getOrCompute('k', 5000, () => during().then(() => ['row']), { tags: (rows) => rows, leaseMs })
+      const stored = await client.get('k')
+      await other.invalidateTags(['row'])
+      assert.is(await client.get('k'), null)
+      return stored !== null
+    }
+    for (const by of [client, other]) {
+      assert.ok(await isStored(() => by.invalidateTags(['unrelated'])))
+      assert.not.ok(await isStored(() => by.invalidateTags(['row'])))
+    }
+    assert.not.ok(await isStored(() => client.invalidateTags(['row']), 0), 'without a lease')
+  },
+)
+
 scene('a refresh that keeps the tags is refused after one of them was invalidated', async ({ ask, lease }) => {
   await ask('SET', 'k', 'first', 'PX', 60_000, 'TAGS', 1, 't')
   const refresh = (token: string): Promise<string> =>

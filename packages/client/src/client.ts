@@ -15,7 +15,7 @@
 import { NotJsonError, OutcomeUnknownError, ServerError } from './errors.ts'
 import { parseInfo, type ServerInfo } from './info.ts'
 import { jsonTextOf, parseJson, toJson } from './json.ts'
-import { type JsonLoadOptions, type LoadCounters, type LoadOptions, Loads, loadedBytes } from './loads.ts'
+import { type JsonLoadOptions, type LoadCounters, type LoadOptions, Loads } from './loads.ts'
 import { NearCache } from './near-cache.ts'
 import {
   type ClientOptions,
@@ -377,7 +377,7 @@ export class JackdawClient {
    */
   async getOrSet(key: Key, load: () => Value | Promise<Value>, options: LoadOptions = {}): Promise<Buffer> {
     checkLoad(load)
-    return this.#loads.getOrSet(key, async () => loadedBytes(await load()), options, 'SET')
+    return this.#loads.getOrSet(key, load, options, 'SET')
   }
 
   /**
@@ -388,12 +388,9 @@ export class JackdawClient {
    * const user = await cache.getOrSetJson('user:7', () => loadUser(7), { ttlMs: 30_000 })
    * console.log(user.name) // Ada
    */
-  async getOrSetJson<T>(key: Key, load: () => T | Promise<T>, options: JsonLoadOptions = {}): Promise<T> {
+  async getOrSetJson<T>(key: Key, load: () => T | Promise<T>, options: JsonLoadOptions<T> = {}): Promise<T> {
     checkLoad(load)
-    return parseJson<T>(
-      key,
-      await this.#loads.getOrSet(key, async () => Buffer.from(toJson(await load())), options, 'SETJSON'),
-    )
+    return parseJson<T>(key, await this.#loads.getOrSet(key, load, options, 'SETJSON'))
   }
 
   /**
@@ -410,7 +407,7 @@ export class JackdawClient {
     key: Key,
     ttlMs: number,
     compute: () => T | Promise<T>,
-    options: Omit<JsonLoadOptions, 'ttlMs'> = {},
+    options: Omit<JsonLoadOptions<T>, 'ttlMs'> = {},
   ): Promise<T> {
     const { leaseMs = DEFAULT_LEASE_MS, ...others } = checkObject(options)
     return this.getOrSetJson(key, compute, { ...others, leaseMs, ttlMs: checkTtl(ttlMs) })

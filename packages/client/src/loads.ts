@@ -10,17 +10,22 @@
 
 import { type Clock, MAX_TIMER_MS } from './clock.ts'
 import { JackdawError, TimeoutError } from './errors.ts'
-import { jsonTextOf } from './json.ts'
+import { jsonTextOf, toJson } from './json.ts'
 import type { NearCache } from './near-cache.ts'
-import { checkObject, checkSignal, checkWhole, expiryWords, refuseUnknown, tagWords } from './options.ts'
+import { checkObject, checkSignal, checkTags, checkWhole, expiryWords, refuseUnknown, tagWords } from './options.ts'
 import { arrayOf, bytesOrNull, entryOrNull, type StoredEntry } from './reply-shape.ts'
 import type { Reply } from './resp.ts'
-import type { Command, Sender, WriteOptions } from './sender.ts'
+import type { Command, Sender, TtlOptions } from './sender.ts'
 import { idOf, SingleFlight, untilAborted } from './single-flight.ts'
 
 type Key = string | Uint8Array
 
-export interface LoadOptions extends WriteOptions {
+export interface LoadOptions<T = string | Uint8Array> extends TtlOptions {
+  /**
+   * The tags of the value, for `invalidateTags`, or a function that returns them for the loaded
+   * value: up to 64 tags of 1 to 255 bytes. Default: none.
+   */
+  readonly tags?: readonly Key[] | ((value: T) => readonly Key[]) | undefined
   /**
    * If the value expires within this time, `getOrSet` returns it and loads a new one in the
    * background. Must be less than `ttlMs`. Default 0: no early load.
@@ -39,7 +44,7 @@ export interface LoadOptions extends WriteOptions {
   readonly waitMs?: number | undefined
 }
 
-export interface JsonLoadOptions extends LoadOptions {
+export interface JsonLoadOptions<T = unknown> extends LoadOptions<T> {
   /**
    * The time to live that applies if the loaded value is `null`, which stands for a record that
    * does not exist. Default: `ttlMs`.
@@ -52,6 +57,8 @@ interface Load {
   readonly compute: () => Promise<Buffer>
   /** Builds the command that stores the loaded value. The caller appends a condition such as NX. */
   readonly command: (value: Buffer) => Command
+  /** Whether the tags are known only once the value is loaded. */
+  readonly hasLateTags: boolean
   readonly leaseMs: number
   readonly waitMs: number
   readonly timeoutMs: number | undefined
@@ -98,10 +105,10 @@ export class Loads {
    * Returns the stored value, or computes and stores it. `name` is the name of the Redis command
    * with which a computed value is stored.
    */
-  async getOrSet(
+  async getOrSet<T>(
     key: Key,
-    compute: () => Promise<Buffer>,
-    options: JsonLoadOptions,
+    loadValue: () => T | Promise<T>,
+    options: JsonLoadOptions<T>,
     name: 'SET' | 'SETJSON',
   ): Promise<Buffer> {
     const {
@@ -122,7 +129,14 @@ export class Loads {
     checkWhole('waitMs', waitMs, 0, leaseMs === 0 ? 0 : MAX_TIMER_MS)
     if (missingTtlMs !== undefined && name === 'SET') throw new TypeError('missingTtlMs needs JSON values')
     const [expiry, missingExpiry] = [expiryWords(ttlMs), expiryWords(missingTtlMs)]
-    const tagged = tagWords(tags)
+    const hasLateTags = typeof tags === 'function'
+    const knownTags = hasLateTags ? 'unknown' : tags
+    let tagged = hasLateTags ? [] : tagWords(tags)
+    const compute = async (): Promise<Buffer> => {
+      const value = await loadValue()
+      if (hasLateTags) tagged = tagWords(checkTags(tags(value)))
+      return name === 'SET' ? loadedBytes(value) : Buffer.from(toJson(value))
+    }
     const isMissing = (value: Buffer): boolean => missingTtlMs !== undefined && value.equals(NULL)
     const command = (value: Buffer): Command => [
       name,
@@ -131,7 +145,7 @@ export class Loads {
       ...(isMissing(value) ? missingExpiry : expiry),
       ...tagged,
     ]
-    const load: Load = { key, compute, command, leaseMs, waitMs, timeoutMs }
+    const load: Load = { key, compute, command, hasLateTags, leaseMs, waitMs, timeoutMs }
     const id = idOf(key)
     const fetch = async (written: AbortSignal, seal: () => void): Promise<Buffer> => {
       const found = await this.#lookUp(load, refreshMs > 0 || name === 'SETJSON').catch(
@@ -154,10 +168,12 @@ export class Loads {
       // Refresh in the background. An error of the load is ignored, because the stored value is
       // still valid.
       if (found.ttlMs < refreshMs && !isMissing(found.value))
-        this.#refreshes.fly(id, (signal) => this.#refresh(load, refreshMs, found.version, signal), tags).catch(() => {})
+        this.#refreshes
+          .fly(id, (signal) => this.#refresh(load, refreshMs, found.version, signal), knownTags)
+          .catch(() => {})
       return name === 'SETJSON' ? jsonTextOf(found) : found.value
     }
-    return untilAborted(this.#flights.fly(id, fetch, tags), signal)
+    return untilAborted(this.#flights.fly(id, fetch, knownTags), signal)
   }
 
   /**
@@ -198,11 +214,14 @@ export class Loads {
    */
   async #fill(load: Load, condition: Command, written: AbortSignal): Promise<Buffer> {
     const token = condition[0] === 'IFLEASE' ? condition[1] : undefined
+    // The invalidation of any tag aborts a load whose tags are unknown. With a lease, the value is
+    // sent nevertheless, because the server drops it if one of its own tags was invalidated.
+    const signal = load.hasLateTags && token !== undefined ? undefined : written
     let reply: Reply | undefined
     try {
       const value = await load.compute()
       this.#near?.drop(load.key)
-      reply = await this.#send(load, [...load.command(value), ...condition], written).catch(noError)
+      reply = await this.#send(load, [...load.command(value), ...condition], signal).catch(noError)
       this.#near?.drop(load.key)
       if ((reply === undefined || (reply === null && token !== undefined)) && !written.aborted) this.#unstored++
       return value
@@ -287,7 +306,7 @@ function timeoutAsNull(error: unknown): null | undefined {
   return error instanceof TimeoutError ? null : noError(error)
 }
 
-export function loadedBytes(value: string | Uint8Array): Buffer {
+function loadedBytes(value: unknown): Buffer {
   if (typeof value === 'string') return Buffer.from(value)
   if (value instanceof Uint8Array) return Buffer.from(value.buffer, value.byteOffset, value.byteLength)
   throw new TypeError(

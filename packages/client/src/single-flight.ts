@@ -19,7 +19,8 @@ type Fetch<T> = (written: AbortSignal, seal: () => void) => Promise<T>
 interface Flight<T> {
   readonly promise: Promise<T>
   readonly written: AbortController
-  readonly tags: readonly (string | Uint8Array)[]
+  /** `unknown` if the tags depend on the result. Any tag may then be one of them. */
+  readonly tags: readonly (string | Uint8Array)[] | 'unknown'
 }
 
 export class SingleFlight<T> {
@@ -63,11 +64,12 @@ export class SingleFlight<T> {
   }
 
   /**
-   * Calls `end` for every load that has any of the given tags. `ids` are the tags, converted with
-   * `idOf`.
+   * Calls `end` for every load that may have any of the given tags. `ids` are the tags, converted
+   * with `idOf`.
    */
   endTagged(ids: readonly string[]): void {
-    for (const [key, { tags }] of this.#flights) if (tags.some((tag) => ids.includes(idOf(tag)))) this.end(key)
+    for (const [key, { tags }] of this.#flights)
+      if (tags === 'unknown' || tags.some((tag) => ids.includes(idOf(tag)))) this.end(key)
   }
 
   endAll(): void {
