@@ -53,6 +53,7 @@ export interface Shell {
 }
 
 const DEFAULT_TIMEOUT_MS = 5000
+const MIN_CONNECT_MS = 1000
 /**
  * The highest database number that the client accepts. A Redis server can have more databases than
  * Jackdaw.
@@ -91,7 +92,10 @@ export function clientCommand(shell: Shell, name: string, summary: string, optio
       .option('--cert-key <file>', 'private key for the client certificate')
       .option('--sni <host>', 'name in the certificates of all members (default: the host of the address)')
       .addOption(
-        new Option('-t, --timeout <duration>', 'timeout for each request, such as 500ms, 30s or 5m')
+        new Option(
+          '-t, --timeout <duration>',
+          'timeout for each request, including connecting, such as 500ms, 30s or 5m',
+        )
           .argParser(readDuration)
           .default(DEFAULT_TIMEOUT_MS, '5s'),
       )
@@ -154,6 +158,8 @@ export function withClient<Options>(
         ...auth,
         ...tls,
         requestTimeoutMs: timeout,
+        // The addresses share the timeout, so that a silent one leaves time to try the others.
+        connectTimeoutMs: Math.max(MIN_CONNECT_MS, Math.ceil(timeout / (address?.length || 1))),
         database: database ?? 0,
         ...own(options),
         ...changes,

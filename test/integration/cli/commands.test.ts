@@ -1,6 +1,8 @@
 /** The command line as users see it: stdout, stderr and the exit code. */
+import { once } from 'node:events'
 import { closeSync, openSync } from 'node:fs'
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
@@ -233,6 +235,14 @@ test('invalid input exits with 2 and an error message, and sends nothing', () =>
     }
     assert.equal(server.heard, [])
   }))
+
+test('the timeout covers connecting', async () => {
+  await using silent = createServer((socket) => socket.resume()).listen(0, '127.0.0.1')
+  await once(silent, 'listening')
+  const addresses = `127.0.0.1:${(silent.address() as AddressInfo).port}`
+  const { stderr } = await jackdaw(['ping', '--timeout', '1500ms'], { addresses })
+  assert.match(stderr, 'no result within 1500 ms')
+})
 
 test('an error of the server exits with 3, and a missing response with 4', () =>
   scene(
