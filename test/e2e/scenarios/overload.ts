@@ -1,6 +1,7 @@
 /**
  * Full pods with the chart's defaults get far more imports than they can serve. The load goes
- * straight to the pods, so that the ingress absorbs none of it. A pod may refuse requests with 503.
+ * straight to the pods, so that the ingress absorbs none of it. A pod may refuse requests with 503,
+ * or with 504 if a part of the import was executed.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { balanced } from '../convergence.ts'
@@ -57,8 +58,8 @@ export const overloaded: Scenario = {
       const evicted = after.reduce((sum, { evictions }, i) => sum + evictions - (before[i]?.evictions ?? 0), 0)
       note('keys missing after the overload', `${missing} of ${keys}, with ${evicted} evictions`)
       if (missing > Math.min(evicted, keys * MAX_EVICTED_SHARE)) throw new Error(`${missing} of ${keys} keys are lost`)
-      if (!('200' in codes) || Object.keys(codes).some((code) => code !== '200' && code !== '503'))
-        throw new Error(`imports must succeed or get 503, but the statuses were ${JSON.stringify(codes)}`)
+      if (!('200' in codes) || Object.keys(codes).some((code) => !['200', '503', '504'].includes(code)))
+        throw new Error(`imports must succeed or get 503 or 504, but the statuses were ${JSON.stringify(codes)}`)
     })
   },
 }
