@@ -49,6 +49,8 @@ export class ClusterMembers implements Members {
   readonly #voters: VoterList
   /** UIDs of deleted pods. */
   readonly #deletedUids = new Set<string>()
+  /** The decommissioned members that the static seeds still list. */
+  readonly #retired = new Set<string>()
   /**
    * Tracks the processes that `isGone` was asked about but that gossip does not know. The key is
    * the member name and generation, and the value is the time of the first such question, in
@@ -103,6 +105,7 @@ export class ClusterMembers implements Members {
     this.#ring.memberUp(name, decommissioned)
     this.#awaited.memberUp(name)
     this.#voters.memberUp(name)
+    this.#retired.delete(name)
   }
 
   memberDown(member: Member): void {
@@ -111,6 +114,12 @@ export class ClusterMembers implements Members {
     const isForGood = member.meta.decommissioned && !this.#isWantedAgain(member)
     this.#awaited.memberDown(member.name, isForGood, this.#clock.now())
     this.#voters.memberDown(member)
+    if (isForGood && this.#snapshot.wanted.includes(member.name)) this.#retired.add(member.name)
+  }
+
+  /** The members that should run. With DNS discovery, that is known only of this member. */
+  expected(): string[] {
+    return this.#snapshot.wanted.filter((name) => !this.#retired.has(name))
   }
 
   discovered(snapshot: DiscoverySnapshot): void {

@@ -37,15 +37,15 @@ export interface OverviewProps {
 }
 
 export function OverviewView({ overview, history, isStale, byMember, setByMember }: OverviewProps): JSX.Element {
-  const { members, events, slots, forwarding, advice, isSharded } = overview
-  const numbers = new MemberNumbers(members.map(({ name }) => name))
+  const { members, absent = [], events, slots, forwarding, advice, isSharded } = overview
+  const numbers = new MemberNumbers([...members.map(({ name }) => name), ...absent])
   const isEmpty = members.every(({ keys }) => keys === 0 || keys === null)
   return (
     <>
       {!isStale && <VerdictPanel {...overview.verdict} />}
       <div class={`over ${isStale ? 'stale' : ''}`}>
         <div class="stack">
-          <Members members={members} numbers={numbers} seenBy={overview.seenBy} />
+          <Members members={members} absent={absent} numbers={numbers} seenBy={overview.seenBy} />
           <Charts
             history={history}
             isSharded={isSharded}
@@ -160,10 +160,12 @@ const ROLES = { primary: <b>Primary</b>, replica: 'Replica', out_of_sync: 'Repli
 
 function Members({
   members,
+  absent,
   numbers,
   seenBy,
 }: {
   readonly members: readonly ShownMember[]
+  readonly absent: readonly string[]
   readonly numbers: MemberNumbers
   readonly seenBy: string
 }): JSX.Element {
@@ -231,6 +233,16 @@ function Members({
               </tr>
             )
           })}
+          {absent.map((name) => (
+            <tr key={name}>
+              <td>
+                <MemberName name={name} numbers={numbers} />
+              </td>
+              <td class="nowrap">
+                <Icon name="warn" /> Not running
+              </td>
+            </tr>
+          ))}
         </tbody>
       </table>
     </Panel>

@@ -86,9 +86,9 @@ export interface ShownCopy extends RunningCopy {
 }
 
 /**
- * The health level of the cluster. `warn`: a member is down or not ready, or slots lack a replica.
- * `bad`: some keys are not served, or a member cannot be sent data, or a member is down while slots
- * lack a replica or another member does not respond. `concerns.ts` has further reasons for both.
+ * The health level of the cluster. `warn`: a member is down, absent or not ready, or slots lack a
+ * replica. `bad`: some keys are not served, or a member cannot be sent data, or a member is down
+ * while slots lack a replica or another member does not respond. `concerns.ts` has further reasons.
  */
 export type Level = 'ok' | 'warn' | 'bad'
 
@@ -120,6 +120,8 @@ export interface Overview {
   readonly nowMs: number
   readonly verdict: Verdict
   readonly members: readonly ShownMember[]
+  /** The expected members that have stopped or never started. A member of 0.6.0 omits this. */
+  readonly absent?: readonly string[]
   readonly slots: readonly SlotGroup[]
   /**
    * The slot ranges without an in-sync replica, as first and last slot. A long list is truncated.

@@ -5,11 +5,13 @@
  */
 
 import { countOf, durationOf, listOf } from '../../lib/words.ts'
-import { type ConcernInput, concernsOf } from './concerns.ts'
+import { type Concern, type ConcernInput, concernsOf } from './concerns.ts'
 import type { Level, ShownCopy, ShownMember, SlotGroup, Verdict } from './overview-types.ts'
 import { type Summary, TAKEOVER_TEXT, unshardedSummary } from './unsharded-verdict.ts'
 
 export interface VerdictInput extends ConcernInput {
+  /** The expected members that have stopped or never started. They are not in `members`. */
+  readonly absent: readonly string[]
   readonly slots: readonly SlotGroup[]
   readonly copies: readonly ShownCopy[]
   /** The number of replicas that each slot should have. */
@@ -32,11 +34,11 @@ const NO_REPLICAS = 'Keys have no replicas (replicas=0). If a member fails, its 
 
 /** The most urgent finding is the headline. The other findings are listed among the checks. */
 export function verdictOf(input: VerdictInput): Verdict {
-  const { members, replicas, isSharded, stalled, awaited } = input
+  const { members, absent, replicas, isSharded, stalled, awaited } = input
   const verdict: Verdict = {
     ...(isSharded
       ? shardedVerdict(input)
-      : { ...unshardedSummary(members, replicas, awaited), checks: [readyCheck(members)] }),
+      : { ...unshardedSummary(members, replicas, awaited), checks: [readyCheck(members, absent)] }),
     ...(input.needsTakeover ? takeoverSummary(awaited) : {}),
     ...(stalled.length > 0 ? stalledSummary(stalled) : {}),
   }
@@ -45,26 +47,47 @@ export function verdictOf(input: VerdictInput): Verdict {
   // cause and its remedy as the headline, rather than the symptom.
   const isCause = stalled.length + awaited.length > 0
   const urgent = isCause ? [] : concerns.filter(({ level }) => level === 'bad')
-  const findings = [...new Set([...urgent, ...(verdict.level === 'ok' ? [] : [verdict]), ...concerns, verdict])]
-  const [headline, ...others] = findings
+  const at = (level: Level): Verdict[] => (verdict.level === level ? [verdict] : [])
+  const absence = absent.length > 0 ? [absenceOf(absent)] : []
+  const [headline, ...others] = new Set([...urgent, ...at('bad'), ...absence, ...at('warn'), ...concerns, verdict])
   return {
     ...verdict,
     ...headline,
-    update: updateAdvice(input, verdict.update),
+    update: updateAdvice(input, verdict),
     checks: [...others.map(({ level, title }) => ({ level, text: title.slice(0, -1) })), ...verdict.checks],
   }
 }
 
+function absenceOf(absent: readonly string[]): Concern {
+  return {
+    level: 'warn',
+    title: `${areOf(absent)} not running.`,
+    text:
+      `If ${absent[0]} does not return, start it, or see why with kubectl describe pod ${absent[0]}. ` +
+      'After a drain, uncordon or add a node. If an update is stuck, run helm rollback or correct the values, ' +
+      'and then delete the broken pod.',
+  }
+}
+
+function areOf(names: readonly string[]): string {
+  return `${listOf(names)} ${names.length === 1 ? 'is' : 'are'}`
+}
+
 /** `bySlots` is the advice that follows from the members and their slots alone. */
-function updateAdvice({ members, overloaded }: VerdictInput, bySlots: Verdict['update']): Verdict['update'] {
+function updateAdvice(
+  { members, absent, overloaded }: VerdictInput,
+  { level, update: bySlots }: Verdict,
+): Verdict['update'] {
   if (members.some(({ volume }) => volume?.isFailing))
     return { mayStart: false, title: 'Do not start', reason: 'a volume is failing' }
+  if (absent.length > 0 && level !== 'bad' && !members.some(({ state }) => state === 'down'))
+    return { mayStart: false, title: 'Wait', reason: `until ${areOf(absent)} ready` }
   if (bySlots.mayStart && overloaded.length > 0)
     return { mayStart: false, title: 'Wait', reason: 'until the overload ends' }
   return bySlots
 }
 
-function shardedVerdict({ members, slots, copies, replicas, awaited }: VerdictInput): Verdict {
+function shardedVerdict({ members, absent, slots, copies, replicas, awaited }: VerdictInput): Verdict {
   const sum = (groups: readonly SlotGroup[]): number => groups.reduce((total, group) => total + group.slots, 0)
   const live = members.filter(({ state }) => state !== 'down')
   const down = members.filter(({ state }) => state === 'down').map(({ name }) => name)
@@ -80,7 +103,7 @@ function shardedVerdict({ members, slots, copies, replicas, awaited }: VerdictIn
     ...(summary.level === 'ok' ? { ...summary, ...unevenFill(live) } : summary),
     checks: [
       check(unserved === 0, 'bad', `${(total - unserved).toLocaleString('en-US')} of ${countOf(total, 'slot')} served`),
-      readyCheck(members),
+      readyCheck(members, absent),
       ...(hasReplicas
         ? [
             check(
@@ -94,10 +117,11 @@ function shardedVerdict({ members, slots, copies, replicas, awaited }: VerdictIn
   }
 }
 
-function readyCheck(members: readonly ShownMember[]): Verdict['checks'][number] {
+function readyCheck(members: readonly ShownMember[], absent: readonly string[]): Verdict['checks'][number] {
   const ready = members.filter(({ state }) => state === 'ready').length
   const isAnyDown = members.some(({ state }) => state === 'down')
-  return check(!isAnyDown, 'bad', `${ready} of ${countOf(members.length, 'member')} ready`, ready < members.length)
+  const total = members.length + absent.length
+  return check(!isAnyDown, 'bad', `${ready} of ${countOf(total, 'member')} ready`, ready < total)
 }
 
 interface Facts {
@@ -183,7 +207,7 @@ function summaryOf(facts: Facts, awaited: readonly string[]): Summary {
     return { level: down.length > 0 ? 'bad' : 'warn', title, text, update: no('not every member responds') }
   }
   if (down.length > 0) {
-    const title = `Every key is served, but ${listOf(down)} ${down.length === 1 ? 'is' : 'are'} down.`
+    const title = `Every key is served, but ${areOf(down)} down.`
     const text = uncopied === 0 ? copied : risk
     return {
       level: uncopied === 0 ? 'warn' : 'bad',

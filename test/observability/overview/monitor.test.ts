@@ -42,6 +42,7 @@ function monitorOf(members: Cluster, name: string, parts: Partial<MonitorParts> 
     resizeCommand: () => '',
     stalled: () => node.stalledMembers,
     awaited: () => node.awaitedMembers,
+    expected: () => node.expectedMembers,
     waitingPods: () => [],
     needsTakeover: () => node.needsTakeover,
     isOverloaded: () => false,
@@ -157,6 +158,28 @@ test('the verdict and the events follow a failure and the return of the member',
   // The new process has its earlier history again.
   assert.equal(seen(last).samples[last]?.[0], healthy.samples[last]?.[0])
   for (const monitor of monitors.values()) monitor.close()
+  members.close()
+})
+
+test('a stopped pod is absent for as long as the StatefulSet expects it', () => {
+  const members = cluster({ nodes: 3, seed: 5 })
+  members.startAll()
+  members.untilReady()
+  const monitor = monitorOf(members, 'jackdaw-0')
+  const after = (ms: number): unknown[] => {
+    let seen: unknown[] = []
+    members.clock.advance(ms)
+    monitor.overview(0, ({ absent, verdict }) => {
+      seen = [absent, verdict.update.title]
+    })
+    members.clock.advance(3000)
+    return seen
+  }
+  members.stop('jackdaw-2', () => {})
+  assert.equal(after(60_000), [['jackdaw-2'], 'Wait'])
+  members.platform.scale(2)
+  assert.equal(after(1000), [[], 'May start now'])
+  monitor.close()
   members.close()
 })
 

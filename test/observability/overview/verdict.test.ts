@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { shownCopy } from '../../../src/observability/overview/overview.ts'
-import type { ShownMember, ShownState, SlotGroup } from '../../../src/observability/overview/overview-types.ts'
+import type { ShownMember, ShownState, SlotGroup, Verdict } from '../../../src/observability/overview/overview-types.ts'
 import { type VerdictInput, verdictOf } from '../../../src/observability/overview/verdict.ts'
 
 const test = suite('monitoring: verdict')
@@ -18,9 +18,10 @@ function group(primary: string | null, slots: number, ...replicas: readonly stri
 
 const BOTH = [group('a', 8192, 'b'), group('b', 8192, 'a')]
 
-function summary(input: Partial<VerdictInput>): readonly unknown[] {
-  const { level, title, update } = verdictOf({
+function verdict(input: Partial<VerdictInput>): Verdict {
+  return verdictOf({
     members: [member('a'), member('b')],
+    absent: [],
     slots: BOTH,
     copies: [],
     replicas: 1,
@@ -33,6 +34,10 @@ function summary(input: Partial<VerdictInput>): readonly unknown[] {
     waitingPods: [],
     ...input,
   })
+}
+
+function summary(input: Partial<VerdictInput>): readonly unknown[] {
+  const { level, title, update } = verdict(input)
   return [level, title, update.mayStart, update.title]
 }
 
@@ -71,6 +76,17 @@ test('a rolling update may start only if every slot has a replica and every memb
   ])
 })
 
+test('an expected member that is not running is named, counted and awaited, unless something is worse', () => {
+  const absent = ['c']
+  const two = { ...store(), members: store().members?.slice(0, 2) ?? [] }
+  for (const input of [{}, two, { members: [member('a')] }, { slots: [group('a', 16_384)] }])
+    assert.equal(summary({ ...input, absent }), ['warn', 'c is not running.', false, 'Wait'])
+  assert.equal(verdict({ absent }).checks[2], { level: 'warn', text: '2 of 3 members ready' })
+  assert.is(summary({ absent, members: [member('a'), member('b', 'down')] })[3], 'Do not start')
+  const unserved = summary({ absent, slots: [group('a', 8192, 'b'), group(null, 8192)] })
+  assert.equal(unserved, ['bad', '50 % of the keys are not served.', false, 'Do not start'])
+})
+
 test('a wait has a duration only if a quarter of every copy is done', () => {
   const titleAfter = (...done: number[]): unknown => {
     const copies = done.map((each) => shownCopy('a', { to: 'b', slots: 100, done: each, forMs: 10_000 }))
@@ -91,35 +107,19 @@ test('slots without a primary are worse than everything else', () => {
 test('the number of keys at risk is that of the member with the most keys without a replica', () => {
   // The 1,000 keys of a member are in about 941 of its slots.
   const slots = [group('a', 470), group('a', 7722, 'b'), group('b', 200), group('b', 7992, 'a')]
-  const { text } = verdictOf({
+  const { text } = verdict({
     members: [member('a'), member('b')],
     slots,
-    copies: [],
     replicas: 1,
-    isSharded: true,
-    stalled: [],
-    awaited: [],
-    refusedWrites: [],
-    overloaded: [],
-    nodeRisks: [],
-    waitingPods: [],
   })
   assert.match(text, 'about 500 keys will be lost')
 })
 
 test('a member that is silent or stopping is not described as one that starts', () => {
-  const silent = verdictOf({
+  const silent = verdict({
     members: [member('a'), member('b', 'unknown')],
     slots: BOTH,
-    copies: [],
     replicas: 1,
-    isSharded: true,
-    stalled: [],
-    awaited: [],
-    refusedWrites: [],
-    overloaded: [],
-    nodeRisks: [],
-    waitingPods: [],
   })
   assert.equal([silent.title, silent.update.title], ['b does not respond.', 'Do not start'])
   assert.not.match(silent.text, 'Every key is served')
@@ -130,18 +130,10 @@ test('a member that is silent or stopping is not described as one that starts', 
 
 test('with replicas=0, no verdict claims a replica', () => {
   for (const state of ['ready', 'copying', 'leaving', 'unknown', 'down'] as const) {
-    const { title, text } = verdictOf({
+    const { title, text } = verdict({
       members: [member('a'), member('b', state)],
       slots: [group('a', 16_384)],
-      copies: [],
       replicas: 0,
-      isSharded: true,
-      stalled: [],
-      awaited: [],
-      refusedWrites: [],
-      overloaded: [],
-      nodeRisks: [],
-      waitingPods: [],
     })
     assert.not.match(title + text, 'has a replica', state)
   }
