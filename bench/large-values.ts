@@ -92,7 +92,7 @@ async function peakMibOf(load: Load, isPersistent: boolean, { quick }: Plan): Pr
 
 async function isReplicated({ httpPort }: ServerProcess): Promise<boolean> {
   const response = await fetch(`http://${HOST}:${httpPort}/cluster`)
-  return ((await response.json()) as ClusterReport).uncopiedSlots === 0
+  return ((await response.json()) as ClusterReport).slotsWithoutReplica === 0
 }
 
 /** Returns for each request whether it has succeeded. */

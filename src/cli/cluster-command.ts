@@ -15,7 +15,7 @@ interface Report {
   readonly seenBy: string
   readonly slots: number
   readonly unservedSlots: number
-  readonly uncopiedSlots: number
+  readonly slotsWithoutReplica: number
   readonly members: readonly MemberOfReport[]
 }
 
@@ -28,15 +28,15 @@ interface MemberOfReport {
   readonly zone: string
   readonly slots: number
   readonly addresses: { readonly gossip: string }
-  readonly figures: {
+  readonly stats: {
     readonly ready: boolean
-    readonly completeSlots: number
+    readonly inSyncSlots: number
     readonly entries: number
     readonly bytes: number
-    readonly followers: readonly {
+    readonly replicas: readonly {
       readonly lagMs: number
       readonly backlogBytes: number
-      readonly incompleteSlots: number
+      readonly outOfSyncSlots: number
     }[]
   } | null
 }
@@ -77,6 +77,14 @@ const HEAD = [
 /** These columns count slots, which say nothing if no database is sharded. */
 const SLOT_COLUMNS = ['slots', 'in sync', 'out of sync']
 const UNKNOWN = '-'
+/** The fields that a member of 0.6.0 reports under other names. */
+const RENAMED = new Map([
+  ['figures', 'stats'],
+  ['followers', 'replicas'],
+  ['completeSlots', 'inSyncSlots'],
+  ['incompleteSlots', 'outOfSyncSlots'],
+  ['uncopiedSlots', 'slotsWithoutReplica'],
+])
 
 export function addClusterCommand(shell: Shell): void {
   clientCommand(shell, 'cluster', 'list the cluster members; exit code 1 if a slot has no primary')
@@ -123,7 +131,8 @@ async function cluster({ client, terminal, json, options }: Session<{ readonly r
   const words = options.ranges === true ? ['CLUSTER', 'REPORT', 'RANGES'] : ['CLUSTER', 'REPORT']
   const reply = await client.command(words, { idempotent: true })
   if (!Buffer.isBuffer(reply)) throw new ProtocolError('the server did not return a cluster report')
-  const report = JSON.parse(reply.toString()) as Report
+  const text = reply.toString().replace(/(?<=")\w+(?=":)/g, (field) => RENAMED.get(field) ?? field)
+  const report = JSON.parse(text) as Report
   const members = report.members.toSorted((a, b) => (a.name < b.name ? -1 : 1))
   const isSharded = members.every(({ role }) => role === undefined)
   if (json) await terminal.write(`${reply}\n`)
@@ -136,9 +145,9 @@ async function cluster({ client, terminal, json, options }: Session<{ readonly r
   return isServed ? EXIT.ok : EXIT.negative
 }
 
-function slotSummary({ members, slots, unservedSlots, uncopiedSlots }: Report): string {
+function slotSummary({ members, slots, unservedSlots, slotsWithoutReplica }: Report): string {
   const alone = members.filter(({ state }) => state === 'alive' || state === 'suspect').length === 1
-  const replicas = alone ? 'no replicas: there is only one member' : `${uncopiedSlots} without an in-sync replica`
+  const replicas = alone ? 'no replicas: there is only one member' : `${slotsWithoutReplica} without an in-sync replica`
   return `${slots} slots, ${unservedSlots} without a primary, ${replicas}`
 }
 
@@ -148,23 +157,23 @@ function roleSummary(members: readonly MemberOfReport[]): string {
   return primary === undefined ? 'no primary' : `primary ${primary.name}, ${replicas} in sync`
 }
 
-function row({ name, role = UNKNOWN, state, leaving, zone, slots, addresses, figures }: MemberOfReport): string[] {
+function row({ name, role = UNKNOWN, state, leaving, zone, slots, addresses, stats }: MemberOfReport): string[] {
   const status = leaving ? `${state}, leaving` : state
   const place = [addresses.gossip, zone === '' ? UNKNOWN : zone]
-  if (figures === null)
+  if (stats === null)
     return [name, role, status, UNKNOWN, String(slots), ...Array.from({ length: 6 }, () => UNKNOWN), ...place]
-  const { ready, completeSlots, entries, bytes, followers } = figures
-  const lagMs = Math.max(0, ...followers.map((follower) => follower.lagMs))
-  const sum = (of: (follower: (typeof followers)[number]) => number): number =>
-    followers.reduce((total, one) => total + of(one), 0)
+  const { ready, inSyncSlots, entries, bytes, replicas } = stats
+  const lagMs = Math.max(0, ...replicas.map((replica) => replica.lagMs))
+  const sum = (of: (replica: (typeof replicas)[number]) => number): number =>
+    replicas.reduce((total, one) => total + of(one), 0)
   return [
     name,
     role,
     status,
     ready ? 'yes' : 'no',
-    ...[slots, completeSlots, entries, bytes, Math.round(lagMs)].map(String),
+    ...[slots, inSyncSlots, entries, bytes, Math.round(lagMs)].map(String),
     String(sum(({ backlogBytes }) => backlogBytes)),
-    String(sum(({ incompleteSlots }) => incompleteSlots)),
+    String(sum(({ outOfSyncSlots }) => outOfSyncSlots)),
     ...place,
   ]
 }

@@ -27,7 +27,7 @@ export interface ReplicaInfo {
   /** Time since the replica's last acknowledgement, or 0 if it has no backlog. */
   readonly lagMs: number
   readonly backlogBytes: number
-  readonly incompleteSlots: number
+  readonly outOfSyncSlots: number
 }
 
 export class ReplicationInfo {
@@ -94,7 +94,7 @@ export class ReplicationInfo {
       name: sender.peer.name,
       lagMs: sender.lagMs(nowMs),
       backlogBytes: sender.backlogBytes,
-      incompleteSlots: sender.incompleteSlots.size,
+      outOfSyncSlots: sender.incompleteSlots.size,
     }))
   }
 

@@ -107,7 +107,7 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
       fields: [
         ['members_alive', membership.alive + 1],
         ['primary_slots', replication.primarySlots],
-        ['complete_slots', replication.inSyncSlots],
+        ['in_sync_slots', replication.inSyncSlots],
       ],
     },
   ]

@@ -70,7 +70,7 @@ const address = '127.0.0.1:1'
 await client.POST('/register', { body: { address } })
 assert.equal((await client.DELETE('/register/{address}', { params: { path: { address } } })).data?.member, null)
 const { data: report } = await client.GET('/cluster')
-assert.equal(report?.members[0]?.figures?.ready, true)
+assert.equal(report?.members[0]?.stats?.ready, true)
 
 // HEAD is GET without a body.
 const { paths } = JSON.parse((await client.GET('/openapi.json', { parseAs: 'text' })).data ?? '')

@@ -80,7 +80,7 @@ class HttpTest(unittest.TestCase):
 
         report = self.call("cluster.cluster", ranges=True)
         self.assertEqual([report.members[0].state, report.unserved_slots], ["alive", 0])
-        self.assertTrue(report.members[0].figures.ready)
+        self.assertTrue(report.members[0].stats.ready)
         gossip = report.members[0].addresses.gossip
         self.assertEqual(self.call("cluster.register", body=RegisterBody(address=gossip)).state, "member")
         self.call("invalidation.flush")

@@ -68,9 +68,9 @@ export class FullCluster {
       const report = (await (await fetch(`${this.#url()}/cluster`)).json()) as ClusterReport
       const live = report.members.filter(({ state }) => state === 'alive')
       return (
-        report.unservedSlots + report.uncopiedSlots === 0 &&
+        report.unservedSlots + report.slotsWithoutReplica === 0 &&
         live.length === this.#serving.size &&
-        live.every(({ slots, figures }) => slots > 0 && figures?.followers.every((one) => one.incompleteSlots === 0))
+        live.every(({ slots, stats }) => slots > 0 && stats?.replicas.every((one) => one.outOfSyncSlots === 0))
       )
     }, `${this.#serving.size} members with complete copies`)
   }

@@ -47,7 +47,7 @@ test('an empty member that has started later joins without a loss of keys, and t
     )) {
       assert.match(String(address), /^127\.0\.0\.1:\d+$/)
     }
-    await until(async () => (await report(east)).uncopiedSlots === 0, 'a copy of every slot')
+    await until(async () => (await report(east)).slotsWithoutReplica === 0, 'a copy of every slot')
     const left = await fetch(`${east.url}/register/${gossip}`, { method: 'DELETE' })
     assert.equal([left.status, await left.json()], [202, { member: 'west', state: 'leaving' }])
     await until(

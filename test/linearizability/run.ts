@@ -71,7 +71,7 @@ class Recording {
     for (const member of processes.members.values()) {
       await until(async () => {
         const report = (await (await fetch(`${member.url}/cluster`)).json()) as ClusterReport
-        return report.uncopiedSlots + report.unservedSlots === 0
+        return report.slotsWithoutReplica + report.unservedSlots === 0
       }, 'a replica of each slot')
       const metrics = await (await fetch(`${member.adminUrl}/metrics`)).text()
       const count = Number(

@@ -82,31 +82,31 @@ test('the statistics of all members add up', () => {
   run.clock.advance(1000)
   const reported = report(run, instance)
   assert.is(reported.seenBy, 'jackdaw-1')
-  assert.equal([reported.unservedSlots, reported.uncopiedSlots], [0, 0])
-  const figures = reported.members.map((member) => member.figures)
-  const sum = (of: (one: NonNullable<(typeof figures)[number]>) => number): number =>
-    figures.reduce((total, one) => total + (one === null ? Number.NaN : of(one)), 0)
+  assert.equal([reported.unservedSlots, reported.slotsWithoutReplica], [0, 0])
+  const stats = reported.members.map((member) => member.stats)
+  const sum = (of: (one: NonNullable<(typeof stats)[number]>) => number): number =>
+    stats.reduce((total, one) => total + (one === null ? Number.NaN : of(one)), 0)
   assert.is(
     sum(({ primarySlots }) => primarySlots),
     SLOT_COUNT,
   )
   assert.is(
-    sum(({ completeSlots }) => completeSlots),
+    sum(({ inSyncSlots }) => inSyncSlots),
     2 * SLOT_COUNT,
   )
   assert.is(
     sum(({ entries }) => entries),
     600,
   )
-  for (const one of figures) {
+  for (const one of stats) {
     assert.ok(one?.ready)
-    assert.is(one.followers.length, 2)
-    for (const { backlogBytes, incompleteSlots } of one.followers) assert.equal([backlogBytes, incompleteSlots], [0, 0])
+    assert.is(one.replicas.length, 2)
+    for (const { backlogBytes, outOfSyncSlots } of one.replicas) assert.equal([backlogBytes, outOfSyncSlots], [0, 0])
   }
-  assert.is(new Set(figures.map((one) => one?.digest)).size, 3)
+  assert.is(new Set(stats.map((one) => one?.digest)).size, 3)
   assert.equal(
-    report(run, run.instance('jackdaw-2')).members.find(({ name }) => name === 'jackdaw-0')?.figures?.digest,
-    figures.find((_, i) => reported.members[i]?.name === 'jackdaw-0')?.digest,
+    report(run, run.instance('jackdaw-2')).members.find(({ name }) => name === 'jackdaw-0')?.stats?.digest,
+    stats.find((_, i) => reported.members[i]?.name === 'jackdaw-0')?.digest,
   )
   run.close()
 })
@@ -134,12 +134,12 @@ test('a killed member is reported dead, its slots fail over, and clients are not
   assert.is(sentThere, 0)
   assert.ok(topology.version > version)
   assert.ok(
-    report(run, instance).uncopiedSlots > lost.length / 2,
+    report(run, instance).slotsWithoutReplica > lost.length / 2,
     'the slots of the dead member have no replica in sync yet',
   )
   const dead = report(run, instance).members.find(({ name }) => name === 'jackdaw-2')
-  assert.equal([dead?.state, dead?.slots, dead?.figures], ['dead', 0, null])
-  run.runUntil(() => report(run, instance).uncopiedSlots === 0, 60_000, 'a copy of every slot', 500)
+  assert.equal([dead?.state, dead?.slots, dead?.stats], ['dead', 0, null])
+  run.runUntil(() => report(run, instance).slotsWithoutReplica === 0, 60_000, 'a copy of every slot', 500)
   run.close()
 })
 
@@ -150,11 +150,11 @@ test('while the copies of a dead member wait, all members count the same slots w
   run.kill('jackdaw-3', true)
   run.clock.advance(10_000)
   for (const name of ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']) {
-    const { uncopiedSlots, members } = report(run, run.instance(name))
-    const followers = members.flatMap(({ figures }) => figures?.followers ?? [])
-    const outOfSync = followers.reduce((sum, { incompleteSlots }) => sum + incompleteSlots, 0)
+    const { slotsWithoutReplica, members } = report(run, run.instance(name))
+    const replicas = members.flatMap(({ stats }) => stats?.replicas ?? [])
+    const outOfSync = replicas.reduce((sum, { outOfSyncSlots }) => sum + outOfSyncSlots, 0)
     assert.ok(outOfSync > 0)
-    assert.is(uncopiedSlots, outOfSync, name)
+    assert.is(slotsWithoutReplica, outOfSync, name)
   }
   run.close()
 })
@@ -228,7 +228,7 @@ test('a decommissioned member transfers all slots, loses nothing, and keeps answ
   run.runUntil(() => slotMap(caller).every((slot) => /: jackdaw-\d$/.test(slot)), 30_000, 'each slot to have a replica')
   const reported = report(run, caller).members.find(({ name }) => name === 'jackdaw-1')
   assert.equal(
-    [reported?.state, reported?.leaving, reported?.slots, reported?.figures?.primarySlots],
+    [reported?.state, reported?.leaving, reported?.slots, reported?.stats?.primarySlots],
     ['alive', true, 0, 0],
   )
   let read = 0

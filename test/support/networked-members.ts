@@ -116,10 +116,10 @@ export class NetworkedMembers {
     await until(
       async () => {
         for (const host of this.running) {
-          const { unservedSlots, uncopiedSlots, members } = await this.report(host)
+          const { unservedSlots, slotsWithoutReplica, members } = await this.report(host)
           const live = members.filter(({ state }) => state === 'alive' || state === 'suspect')
-          if (unservedSlots > 0 || (uncopiedSlots > 0 && copied)) return false
-          if (live.length !== count || live.some(({ state, figures }) => state !== 'alive' || figures === null))
+          if (unservedSlots > 0 || (slotsWithoutReplica > 0 && copied)) return false
+          if (live.length !== count || live.some(({ state, stats }) => state !== 'alive' || stats === null))
             return false
         }
         return true

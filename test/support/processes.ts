@@ -137,8 +137,10 @@ export class Processes {
   async replicated(keys: number): Promise<void> {
     const [{ url }] = [...this.members.values()] as [Process]
     await until(async () => {
-      const { uncopiedSlots, members } = (await (await fetch(`${url}/cluster`)).json()) as ClusterReport
-      return uncopiedSlots === 0 && members.reduce((sum, { figures }) => sum + (figures?.entries ?? 0), 0) === 2 * keys
+      const { slotsWithoutReplica, members } = (await (await fetch(`${url}/cluster`)).json()) as ClusterReport
+      return (
+        slotsWithoutReplica === 0 && members.reduce((sum, { stats }) => sum + (stats?.entries ?? 0), 0) === 2 * keys
+      )
     }, `two copies of ${keys} keys`)
   }
 

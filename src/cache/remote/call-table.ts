@@ -32,6 +32,7 @@ import { DATABASES } from '../../model/stored-key.ts'
 import type { TagRule } from '../../model/tags.ts'
 import type { Stamp } from '../../model/version.ts'
 import { IMAGE_PIECE_BYTES, MAX_IMAGE_PAGE_BYTES, MAX_PART_ENTRIES } from '../options.ts'
+import type { MemberStats } from '../topology/topology.ts'
 import { call, type Reply, reply } from './call-parts.ts'
 import type { Call } from './member-calls.ts'
 
@@ -291,13 +292,19 @@ export const MEMBER_STATS = call(
   NOTHING,
   mapped(
     proto.MemberStats,
-    (stats: proto.MemberStats) => ({
+    ({ inSyncSlots, replicas, ...stats }: MemberStats) => ({
       ...stats,
-      followers: stats.followers.map((one) => ({ ...one, lagMs: Math.min(Math.round(one.lagMs), MAX_LAG_MS) })),
+      completeSlots: inSyncSlots,
+      followers: replicas.map(({ outOfSyncSlots, ...one }) => ({
+        ...one,
+        lagMs: Math.min(Math.round(one.lagMs), MAX_LAG_MS),
+        incompleteSlots: outOfSyncSlots,
+      })),
     }),
-    (stats) => {
+    ({ completeSlots, followers, ...stats }): MemberStats => {
       if (!/^[0-9a-f]{16}$/.test(stats.digest)) throw new MalformedError('an invalid digest')
-      return stats
+      const replicas = followers.map(({ incompleteSlots, ...one }) => ({ ...one, outOfSyncSlots: incompleteSlots }))
+      return { ...stats, inSyncSlots: completeSlots, replicas }
     },
   ),
 )

@@ -16,24 +16,24 @@ import type {
 } from './topology.ts'
 
 /**
- * Builds the cluster report. The map `figures` holds the statistics of each member that answered,
+ * Builds the cluster report. The map `stats` holds the statistics of each member that answered,
  * by member name.
  */
 export function clusterReport(
   snapshot: ClusterSnapshot,
-  figures: ReadonlyMap<string, MemberStats>,
+  stats: ReadonlyMap<string, MemberStats>,
   withRanges: boolean,
 ): ClusterReport {
   const { version, members, ranges } = snapshot
   const shares = new Map<string | null, Share>()
-  let uncopiedSlots = 0
+  let slotsWithoutReplica = 0
   for (const { from, to, owner, minorityTerm, copies } of ranges) {
-    const share = shares.get(owner) ?? { slots: 0, weakSlots: 0, ranges: [] }
+    const share = shares.get(owner) ?? { slots: 0, minoritySlots: 0, ranges: [] }
     shares.set(owner, share)
     const slots = to - from + 1
     share.slots += slots
-    if (minorityTerm) share.weakSlots += slots
-    if (!copies.some(({ complete }) => complete)) uncopiedSlots += slots
+    if (minorityTerm) share.minoritySlots += slots
+    if (!copies.some(({ complete }) => complete)) slotsWithoutReplica += slots
     const last = share.ranges.at(-1)
     if (last !== undefined && last[1] === from - 1) last[1] = to
     else share.ranges.push([from, to])
@@ -43,9 +43,9 @@ export function clusterReport(
     version,
     slots: SLOT_COUNT,
     unservedSlots: shares.get(null)?.slots ?? 0,
-    uncopiedSlots,
+    slotsWithoutReplica,
     members: members.map((member) => {
-      const report = memberReport(member, shares.get(member.name), withRanges, figures.get(member.name) ?? null)
+      const report = memberReport(member, shares.get(member.name), withRanges, stats.get(member.name) ?? null)
       const role = roleOf(member, ranges)
       return role === undefined ? report : { ...report, role }
     }),
@@ -69,7 +69,7 @@ export function roleOf({ name, state }: ClusterMember, ranges: readonly SlotRang
 
 interface Share {
   slots: number
-  weakSlots: number
+  minoritySlots: number
   readonly ranges: [number, number][]
 }
 
@@ -77,7 +77,7 @@ function memberReport(
   member: ClusterMember,
   share: Share | undefined,
   withRanges: boolean,
-  figures: MemberStats | null,
+  stats: MemberStats | null,
 ): MemberReport {
   const { name, state, leaving, zone, generation, incarnation, tableVersion, host, gossipAddress, peerAddress, ports } =
     member
@@ -100,8 +100,8 @@ function memberReport(
       grpc: address(ports.grpc),
     },
     slots: share?.slots ?? 0,
-    weakSlots: share?.weakSlots ?? 0,
+    minoritySlots: share?.minoritySlots ?? 0,
     ...(withRanges ? { ranges: share?.ranges ?? [] } : {}),
-    figures,
+    stats,
   }
 }

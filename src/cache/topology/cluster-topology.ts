@@ -217,11 +217,11 @@ export class ClusterTopology implements Topology {
   #ownStats(): MemberStats {
     const { entries, bytes, maxBytes } = this.#context.store.stats()
     let primarySlots = 0
-    let completeSlots = 0
+    let inSyncSlots = 0
     let high = 0
     let low = 0
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (this.#clusterInfo.isInSync(slot)) completeSlots++
+      if (this.#clusterInfo.isInSync(slot)) inSyncSlots++
       if (!this.#context.ownership.isPrimary(slot)) continue
       primarySlots++
       // Skip the digest while the store still holds invalidated entries. Computing the digest would
@@ -234,12 +234,12 @@ export class ClusterTopology implements Topology {
     return {
       ready: this.#clusterInfo.ready(),
       primarySlots,
-      completeSlots,
+      inSyncSlots,
       entries,
       bytes,
       maxBytes,
       digest: `${hex(high)}${hex(low)}`,
-      followers: this.#clusterInfo.replicas(),
+      replicas: this.#clusterInfo.replicas(),
       volume: this.#context.store.log?.volume,
     }
   }

@@ -83,7 +83,7 @@ export interface ReplicaStats {
   readonly lagMs: number
   readonly backlogBytes: number
   /** The number of slots that are not in sync at this replica yet. */
-  readonly incompleteSlots: number
+  readonly outOfSyncSlots: number
 }
 
 /** Statistics of a member. The field names are those of `GET /cluster`. */
@@ -91,7 +91,7 @@ export interface MemberStats {
   readonly ready: boolean
   readonly primarySlots: number
   /** The number of slots that are in sync on the member, including its primary slots. */
-  readonly completeSlots: number
+  readonly inSyncSlots: number
   /** The number of entries on the member, including replicated ones, without tombstones. */
   readonly entries: number
   readonly bytes: number
@@ -102,7 +102,7 @@ export interface MemberStats {
    * zero while the entries of an invalidated prefix are being removed.
    */
   readonly digest: string
-  readonly followers: readonly ReplicaStats[]
+  readonly replicas: readonly ReplicaStats[]
   /** Missing if the member has no data directory. */
   readonly volume?: VolumeStats | undefined
 }
@@ -129,14 +129,14 @@ export interface MemberReport {
    * The number of slots that the member took over without a majority: it could see at most half of
    * the members.
    */
-  readonly weakSlots: number
+  readonly minoritySlots: number
   /**
    * The first and last slot of each range that the member is primary of. Present only if the report
    * was requested with ranges.
    */
   readonly ranges?: readonly (readonly [from: number, to: number])[]
   /** The member's statistics. `null` if it did not answer within a second. */
-  readonly figures: MemberStats | null
+  readonly stats: MemberStats | null
 }
 
 export interface ClusterReport {
@@ -147,7 +147,7 @@ export interface ClusterReport {
   /** Slots without a known primary. */
   readonly unservedSlots: number
   /** Slots without an in-sync replica. */
-  readonly uncopiedSlots: number
+  readonly slotsWithoutReplica: number
   readonly members: readonly MemberReport[]
 }
 

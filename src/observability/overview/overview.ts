@@ -146,7 +146,7 @@ function shownMember(
   step: number,
   nowMs: number,
 ): ShownMember {
-  const { name, role = null, zone, slots, state, leaving, figures: stats } = member
+  const { name, role = null, zone, slots, state, leaving, stats } = member
   const isDown = state === 'dead'
   const failure = isDown ? records.findLast((record) => record.kind === 'failed' && record.member === name) : undefined
   const last = isDown ? undefined : figures?.samples.findLast(([at]) => at === step)

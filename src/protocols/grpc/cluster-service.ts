@@ -47,13 +47,13 @@ export class ClusterService {
   }
 }
 
-function reportMessage({ seenBy, version, slots, unservedSlots, uncopiedSlots, members }: ClusterReport): object {
+function reportMessage({ seenBy, version, slots, unservedSlots, slotsWithoutReplica, members }: ClusterReport): object {
   return {
     seen_by: seenBy,
     version,
     slots,
     unserved_slots: unservedSlots,
-    uncopied_slots: uncopiedSlots,
+    slots_without_replica: slotsWithoutReplica,
     members: members.map(memberMessage),
   }
 }
@@ -69,9 +69,9 @@ function memberMessage(member: MemberReport): object {
     tableVersion,
     addresses,
     slots,
-    weakSlots,
+    minoritySlots,
     ranges = [],
-    figures,
+    stats,
   } = member
   return {
     name,
@@ -83,27 +83,27 @@ function memberMessage(member: MemberReport): object {
     table_version: tableVersion,
     addresses: Object.fromEntries(Object.entries(addresses).filter(([, address]) => address !== null)),
     slots,
-    weak_slots: weakSlots,
+    minority_slots: minoritySlots,
     ranges: ranges.map(([from, to]) => ({ from, to })),
-    figures: figures === null ? null : figuresMessage(figures),
+    stats: stats === null ? null : statsMessage(stats),
   }
 }
 
-function figuresMessage(figures: NonNullable<MemberReport['figures']>): object {
-  const { ready, primarySlots, completeSlots, entries, bytes, maxBytes, digest, followers } = figures
+function statsMessage(stats: NonNullable<MemberReport['stats']>): object {
+  const { ready, primarySlots, inSyncSlots, entries, bytes, maxBytes, digest, replicas } = stats
   return {
     ready,
     primary_slots: primarySlots,
-    complete_slots: completeSlots,
+    in_sync_slots: inSyncSlots,
     entries,
     bytes,
     max_bytes: maxBytes,
     digest,
-    followers: followers.map(({ name, lagMs, backlogBytes, incompleteSlots }) => ({
+    replicas: replicas.map(({ name, lagMs, backlogBytes, outOfSyncSlots }) => ({
       name,
       lag_ms: Math.round(lagMs),
       backlog_bytes: backlogBytes,
-      incomplete_slots: incompleteSlots,
+      out_of_sync_slots: outOfSyncSlots,
     })),
   }
 }

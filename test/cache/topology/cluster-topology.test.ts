@@ -9,7 +9,7 @@ import { MalformedError } from '../../../src/lib/bytes.ts'
 import type { CacheError } from '../../../src/model/errors.ts'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { clusterMember, memberFigures, singleMemberInfo } from '../../support/fake-topology.ts'
+import { clusterMember, memberStats, singleMemberInfo } from '../../support/fake-topology.ts'
 import { FakeMember, FakeNetwork } from '../fakes.ts'
 import { term } from '../trio.ts'
 
@@ -138,7 +138,7 @@ test('statistics are requested from all live members, and missing for those that
   network.failing.set('c', 'lost')
   const report = ask(clock, topology)
   assert.equal(
-    report.members.map(({ name, figures }) => [name, figures?.primarySlots ?? null]),
+    report.members.map(({ name, stats }) => [name, stats?.primarySlots ?? null]),
     [
       ['a', SLOT_COUNT],
       ['b', SLOT_COUNT],
@@ -147,7 +147,7 @@ test('statistics are requested from all live members, and missing for those that
   )
   network.failing.set('b', 'unreachable')
   assert.equal(
-    ask(clock, topology).members.map(({ figures }) => figures === null),
+    ask(clock, topology).members.map(({ stats }) => stats === null),
     [false, true, true],
   )
 })
@@ -160,7 +160,7 @@ test('the digest does not depend on the order of the entries', () => {
   ].map((keys) => {
     const { clock, member, topology } = setting()
     for (const key of keys) member.put(key, 'value', (entry) => entry.setVersion(1000, 0, 'w'))
-    return ask(clock, topology).members[0]?.figures?.digest
+    return ask(clock, topology).members[0]?.stats?.digest
   })
   assert.match(digests[0] as string, /^[0-9a-f]{16}$/)
   assert.is(digests[1], digests[0])
@@ -203,13 +203,13 @@ test('a member can be decommissioned by its name or by any of its addresses', ()
 })
 
 test('statistics are decoded as they were encoded: truncated ones are malformed, and unknown fields are ignored', () => {
-  const figures = memberFigures({
-    followers: [{ name: 'b', lagMs: 12, backlogBytes: 2 ** 40, incompleteSlots: 7 }],
+  const stats = memberStats({
+    replicas: [{ name: 'b', lagMs: 12, backlogBytes: 2 ** 40, outOfSyncSlots: 7 }],
     volume: { usedBytes: 2 ** 40, capacityBytes: 2 ** 41, isFailing: true },
   })
-  const bytes = MEMBER_STATS.response.encode(figures)
-  assert.equal(MEMBER_STATS.response.decode(bytes), figures)
-  assert.equal(MEMBER_STATS.response.decode(Buffer.concat([bytes, Buffer.of(14 << 3, 1)])), figures)
+  const bytes = MEMBER_STATS.response.encode(stats)
+  assert.equal(MEMBER_STATS.response.decode(bytes), stats)
+  assert.equal(MEMBER_STATS.response.decode(Buffer.concat([bytes, Buffer.of(14 << 3, 1)])), stats)
   for (const length of [0, 1, bytes.length - 1]) {
     assert.throws(
       () => MEMBER_STATS.response.decode(bytes.subarray(0, length)),

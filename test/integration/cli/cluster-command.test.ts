@@ -5,27 +5,27 @@ import { clusterReport } from '../../../src/cache/topology/cluster-report.ts'
 import type { ClusterSnapshot } from '../../../src/cache/topology/topology.ts'
 import { SLOT_COUNT, setUnshardedDatabases } from '../../../src/model/slot.ts'
 import { bulk, ScriptedServer } from '../../client/scripted-server.ts'
-import { clusterMember, memberFigures } from '../../support/fake-topology.ts'
+import { clusterMember, memberStats } from '../../support/fake-topology.ts'
 import { type Ended, jackdaw } from './command-line.ts'
 
 const test = suite('cli: cluster')
 
 const REPLICAS = [
-  { name: 'b', lagMs: 3.4, backlogBytes: 10, incompleteSlots: 1 },
-  { name: 'c', lagMs: 1, backlogBytes: 5, incompleteSlots: 2 },
+  { name: 'b', lagMs: 3.4, backlogBytes: 10, outOfSyncSlots: 1 },
+  { name: 'c', lagMs: 1, backlogBytes: 5, outOfSyncSlots: 2 },
 ]
 const SNAPSHOT: ClusterSnapshot = {
   version: 4,
   members: [clusterMember('a', { zone: 'east' }), clusterMember('b', { state: 'suspect', leaving: true })],
   ranges: [{ from: 0, to: SLOT_COUNT - 1, owner: 'a', minorityTerm: false, copies: [{ name: 'b', complete: true }] }],
 }
-const FIGURES = new Map([['a', memberFigures({ followers: REPLICAS })]])
+const STATS = new Map([['a', memberStats({ replicas: REPLICAS })]])
 
 async function ask(snapshot: ClusterSnapshot, args: readonly string[]): Promise<Ended & { heard: readonly string[] }> {
   const server = await ScriptedServer.start((words, peer) => {
     const [name, subcommand, option] = words.map(String)
     if (name === 'CLUSTER' && subcommand === 'REPORT')
-      peer.send(bulk(JSON.stringify(clusterReport(snapshot, FIGURES, option === 'RANGES'))))
+      peer.send(bulk(JSON.stringify(clusterReport(snapshot, STATS, option === 'RANGES'))))
     else peer.send('-ERR unknown command\r\n')
   })
   try {
@@ -83,7 +83,7 @@ test('a single member is not reported as lacking replicas', async () => {
 
 test('--json prints the whole report, with ranges if requested', async () => {
   const plain = await ask(SNAPSHOT, ['--json'])
-  assert.equal(JSON.parse(plain.stdout), JSON.parse(JSON.stringify(clusterReport(SNAPSHOT, FIGURES, false))))
+  assert.equal(JSON.parse(plain.stdout), JSON.parse(JSON.stringify(clusterReport(SNAPSHOT, STATS, false))))
   const detailed = await ask(SNAPSHOT, ['--json', '--ranges'])
   assert.equal(JSON.parse(detailed.stdout).members[0].ranges, [[0, SLOT_COUNT - 1]])
 })
@@ -146,6 +146,16 @@ test('without sharded databases, roles replace the slots, and empty slots do not
   assert.equal(stdout.match(/(?<=^\w+ +)\w+/gm), ['role', 'replica', 'primary', 'out_of_sync', 'none'])
   assert.not.match(stdout, /slots|16384/)
   assert.equal([code, stderr], [0, 'seen by a: primary b, 1 replica in sync\n'])
+})
+
+test('the report of a member of 0.6.0 is printed too', async () => {
+  const followers = [{ lagMs: 4, backlogBytes: 5, incompleteSlots: 6 }]
+  const figures = { ready: true, completeSlots: 1, entries: 2, bytes: 3, followers }
+  const member = { name: 'a', state: 'alive', zone: '', slots: 9, addresses: { gossip: 'a:1' }, figures }
+  const report = { seenBy: 'a', slots: 9, unservedSlots: 0, uncopiedSlots: 7, members: [member, member] }
+  const server = await ScriptedServer.start((_, peer) => peer.send(bulk(JSON.stringify(report))))
+  const { stdout, stderr } = await jackdaw(['cluster'], { addresses: server.address }).finally(() => server.close())
+  assert.match(stdout + stderr, /yes +9 +1 +2 +3 +4 +5 +6 .* 7 without an in-sync replica/s)
 })
 
 test.run()

@@ -12,7 +12,7 @@ import type { Counters } from '../../../src/observability/overview/history.ts'
 import { Monitor, type MonitorParts } from '../../../src/observability/overview/index.ts'
 import type { Overview } from '../../../src/observability/overview/overview-types.ts'
 import { type Cluster, cluster } from '../../support/cluster.ts'
-import { memberFigures } from '../../support/fake-topology.ts'
+import { memberStats } from '../../support/fake-topology.ts'
 import { getOf, setOf } from '../../support/operations.ts'
 
 const test = suite('monitoring: monitor')
@@ -219,8 +219,8 @@ test('an overload with short pauses has one event for its start and one for its 
 
 test('the wait before a copy begins does not count for its speed', () => {
   const progress = new CopyProgress()
-  const update = (incompleteSlots: number, nowMs: number): void =>
-    progress.update([{ name: 'b', lagMs: 0, backlogBytes: 0, incompleteSlots }], nowMs)
+  const update = (outOfSyncSlots: number, nowMs: number): void =>
+    progress.update([{ name: 'b', lagMs: 0, backlogBytes: 0, outOfSyncSlots }], nowMs)
   update(100, 0)
   update(100, 20_000)
   update(50, 21_000)
@@ -296,7 +296,7 @@ test('a failing volume is reported as refused writes in a store, but not in a ca
   members.startAll()
   members.untilReady()
   const real = members.instance('jackdaw-0').node.cache.topology
-  const figures = memberFigures({ volume: { usedBytes: 1, capacityBytes: 9, isFailing: true } })
+  const figures = memberStats({ volume: { usedBytes: 1, capacityBytes: 9, isFailing: true } })
   let needsMajority = false
   const monitor = monitorOf(members, real.self, {
     topology: {

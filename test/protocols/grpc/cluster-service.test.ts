@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CacheError } from '../../../src/model/errors.ts'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
-import { clusterMember, memberFigures } from '../../support/fake-topology.ts'
+import { clusterMember, memberStats } from '../../support/fake-topology.ts'
 import type { Failure } from './grpc-client.ts'
 import { withServer } from './running.ts'
 
@@ -24,7 +24,7 @@ test('Describe returns the same report as GET /cluster', () =>
       { from: 10, to: SLOT_COUNT - 1, owner: null, minorityTerm: false, copies: [] },
     ]
     topology.answers = new Map([
-      ['fake', memberFigures({ followers: [{ name: 'other', lagMs: 1.6, backlogBytes: 5, incompleteSlots: 6 }] })],
+      ['fake', memberStats({ replicas: [{ name: 'other', lagMs: 1.6, backlogBytes: 5, outOfSyncSlots: 6 }] })],
     ])
     const client = connect(CLUSTER, 'cluster.proto')
     const told = await client.call<{ members: Record<string, unknown>[] }>('Describe', { ranges: true })
@@ -34,17 +34,17 @@ test('Describe returns the same report as GET /cluster', () =>
       version: 1,
       slots: SLOT_COUNT,
       unserved_slots: SLOT_COUNT - 10,
-      uncopied_slots: SLOT_COUNT,
+      slots_without_replica: SLOT_COUNT,
     })
     const [own, other] = members
     assert.equal(
-      [own?.['state'], own?.['slots'], own?.['weak_slots'], own?.['ranges']],
+      [own?.['state'], own?.['slots'], own?.['minority_slots'], own?.['ranges']],
       ['MEMBER_STATE_ALIVE', 10, 10, [{ from: 0, to: 9 }]],
     )
-    const figures = own?.['figures'] as Record<string, unknown>
-    assert.equal([figures['ready'], figures['entries'], figures['digest']], [true, 3, '0123456789abcdef'])
-    assert.equal(figures['followers'], [{ name: 'other', lag_ms: 2, backlog_bytes: 5, incomplete_slots: 6 }])
-    assert.equal([other?.['state'], other?.['figures']], ['MEMBER_STATE_DEAD', null])
+    const stats = own?.['stats'] as Record<string, unknown>
+    assert.equal([stats['ready'], stats['entries'], stats['digest']], [true, 3, '0123456789abcdef'])
+    assert.equal(stats['replicas'], [{ name: 'other', lag_ms: 2, backlog_bytes: 5, out_of_sync_slots: 6 }])
+    assert.equal([other?.['state'], other?.['stats']], ['MEMBER_STATE_DEAD', null])
     const known = { gossip: 'host-other:7946', peer: 'host-other:7947', http: 'host-other:8080' }
     assert.equal(other?.['addresses'], { ...known, resp: '', cluster: '', text: '', grpc: '' })
     const plain = await client.call<{ members: { ranges: unknown[] }[] }>('Describe')

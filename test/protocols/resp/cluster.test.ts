@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import type { Cache } from '../../../src/cache/cache.ts'
 import { CacheError } from '../../../src/model/errors.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
-import { clusterMember, FakeTopology, memberFigures } from '../../support/fake-topology.ts'
+import { clusterMember, FakeTopology, memberStats } from '../../support/fake-topology.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { Client, type Running, startServer } from './harness.ts'
 
@@ -352,7 +352,7 @@ test('commands about one slot or one member: KEYSLOT, COUNTKEYSINSLOT, GETKEYSIN
 
 test('CLUSTER REPORT returns JSON, with ranges on request', async () => {
   const topology = threeRanges()
-  topology.answers = new Map([['fake', memberFigures({ entries: 5 })]])
+  topology.answers = new Map([['fake', memberStats({ entries: 5 })]])
   const { plain } = await start(topology)
   const report = async (command: string): Promise<Record<string, unknown> & { members: Record<string, unknown>[] }> => {
     plain.send(`${command}\r\nPING\r\n`)
@@ -360,9 +360,9 @@ test('CLUSTER REPORT returns JSON, with ranges on request', async () => {
     return JSON.parse(text.slice(text.indexOf('\n') + 1, -'\r\n+PONG\r\n'.length))
   }
   const { members, ...rest } = await report('CLUSTER REPORT')
-  assert.equal(rest, { seenBy: 'fake', version: 1, slots: 16_384, unservedSlots: 100, uncopiedSlots: 16_284 })
+  assert.equal(rest, { seenBy: 'fake', version: 1, slots: 16_384, unservedSlots: 100, slotsWithoutReplica: 16_284 })
   assert.equal(
-    members.map(({ name, state, slots, weakSlots, figures }) => [name, state, slots, weakSlots, figures === null]),
+    members.map(({ name, state, slots, minoritySlots, stats }) => [name, state, slots, minoritySlots, stats === null]),
     [
       ['fake', 'alive', 16_283, 0, false],
       ['other', 'suspect', 1, 1, true],

@@ -62,22 +62,22 @@ function objectOf(properties: Readonly<Record<string, Schema>>, optional: typeof
   return { type: 'object', required: Object.keys(properties), properties: { ...properties, ...optional } }
 }
 
-const FIGURES_SCHEMA = objectOf(
+const STATS_SCHEMA = objectOf(
   {
     ready: FLAG,
     primarySlots: COUNT,
-    completeSlots: COUNT,
+    inSyncSlots: COUNT,
     entries: COUNT,
     bytes: COUNT,
     maxBytes: COUNT,
     digest: TEXT,
-    followers: {
+    replicas: {
       type: 'array',
       items: objectOf({
         name: TEXT,
         lagMs: { type: 'number', minimum: 0 },
         backlogBytes: COUNT,
-        incompleteSlots: COUNT,
+        outOfSyncSlots: COUNT,
       }),
     },
   },
@@ -102,8 +102,8 @@ const MEMBER_SCHEMA = objectOf({
     grpc: ADDRESS_OR_NULL,
   }),
   slots: COUNT,
-  weakSlots: COUNT,
-  figures: { oneOf: [FIGURES_SCHEMA, { type: 'null' }] },
+  minoritySlots: COUNT,
+  stats: { oneOf: [STATS_SCHEMA, { type: 'null' }] },
 })
 
 const RANGES_SCHEMA: Schema = {
@@ -119,7 +119,7 @@ const REPORT_SCHEMA = objectOf({
   version: COUNT,
   slots: COUNT,
   unservedSlots: COUNT,
-  uncopiedSlots: COUNT,
+  slotsWithoutReplica: COUNT,
   members: {
     type: 'array',
     items: {
@@ -134,7 +134,7 @@ const REPORT_EXAMPLE = {
   version: 12,
   slots: 16_384,
   unservedSlots: 0,
-  uncopiedSlots: 0,
+  slotsWithoutReplica: 0,
   members: [
     {
       name: 'jackdaw-0',
@@ -154,16 +154,16 @@ const REPORT_EXAMPLE = {
         grpc: '10.0.0.7:50051',
       },
       slots: 5437,
-      weakSlots: 0,
-      figures: {
+      minoritySlots: 0,
+      stats: {
         ready: true,
         primarySlots: 5437,
-        completeSlots: 11_167,
+        inSyncSlots: 11_167,
         entries: 40_000,
         bytes: 9_000_000,
         maxBytes: 1_073_741_824,
         digest: '1f0c55a2039be417',
-        followers: [{ name: 'jackdaw-1', lagMs: 0, backlogBytes: 0, incompleteSlots: 0 }],
+        replicas: [{ name: 'jackdaw-1', lagMs: 0, backlogBytes: 0, outOfSyncSlots: 0 }],
       },
     },
   ],
@@ -190,7 +190,7 @@ export function clusterRoutes(parts: RouteParts): Route[] {
       tag: 'cluster',
       summary: 'Returns the members as this member sees them: states, addresses, slots, replication',
       description:
-        'Each live member reports its own `figures`. They are `null` if a member does not respond within a second. `unservedSlots` is the number of slots without a primary, `uncopiedSlots` the number of slots without an in-sync replica.',
+        'Each live member reports its own `stats`. They are `null` if a member does not respond within a second. `unservedSlots` is the number of slots without a primary, `slotsWithoutReplica` the number of slots without an in-sync replica.',
       parameters: [RANGES],
       responses: [
         {

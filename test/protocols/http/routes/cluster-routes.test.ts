@@ -5,7 +5,7 @@ import { CacheError } from '../../../../src/model/errors.ts'
 import { SLOT_COUNT } from '../../../../src/model/slot.ts'
 import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../../support/fake-cache.ts'
-import { clusterMember, memberFigures } from '../../../support/fake-topology.ts'
+import { clusterMember, memberStats } from '../../../support/fake-topology.ts'
 import { call } from '../../../support/http-client.ts'
 import { httpServer } from '../harness.ts'
 
@@ -41,19 +41,19 @@ test('the report has members, addresses, slots and the statistics of members tha
     { from: 10, to: 19, owner: 'fake', minorityTerm: true, copies: [{ name: 'six', complete: false }] },
     { from: 20, to: SLOT_COUNT - 1, owner: 'six', minorityTerm: false, copies: [{ name: 'fake', complete: true }] },
   ]
-  const figures = memberFigures({ followers: [{ name: 'six', lagMs: 12, backlogBytes: 34, incompleteSlots: 10 }] })
-  topology.answers = new Map([['fake', figures]])
+  const stats = memberStats({ replicas: [{ name: 'six', lagMs: 12, backlogBytes: 34, outOfSyncSlots: 10 }] })
+  topology.answers = new Map([['fake', stats]])
   const answer = await call(port, '/cluster')
   assert.is(`${answer.status} ${answer.headers['content-type']}`, '200 application/json; charset=utf-8')
   const report = JSON.parse(answer.text)
   const { members, ...rest } = report
-  assert.equal(rest, { seenBy: 'fake', version: 1, slots: SLOT_COUNT, unservedSlots: 0, uncopiedSlots: 10 })
-  assert.equal(members[0].figures, figures)
+  assert.equal(rest, { seenBy: 'fake', version: 1, slots: SLOT_COUNT, unservedSlots: 0, slotsWithoutReplica: 10 })
+  assert.equal(members[0].stats, stats)
   assert.equal(
-    [members[0].slots, members[0].weakSlots, members[0].zone, members[0].addresses.cluster],
+    [members[0].slots, members[0].minoritySlots, members[0].zone, members[0].addresses.cluster],
     [20, 10, 'z', 'host-fake:6380'],
   )
-  assert.equal([members[1].state, members[1].leaving, members[1].figures], ['suspect', true, null])
+  assert.equal([members[1].state, members[1].leaving, members[1].stats], ['suspect', true, null])
   assert.is(members[1].addresses.http, '[fd00::6]:8080')
   const detailed = JSON.parse((await call(port, '/cluster?ranges=true')).text)
   assert.equal(detailed.members[0].ranges, [[0, 19]])
