@@ -9,7 +9,12 @@
 import { Counter, collectDefaultMetrics, Gauge, type Metric, Registry } from 'prom-client'
 import { Histogram } from './histogram.ts'
 
-const PREFIX = 'jackdaw_'
+/**
+ * The standard metrics that the alerts of 0.6.0 read with the prefix `jackdaw_`, each with its
+ * three lines. They are served under both names, because those alerts apply during a rollback.
+ */
+const READ_BY_OLD_ALERTS =
+  /^# HELP (process_start_time_seconds|process_resident_memory_bytes|nodejs_eventloop_lag_p99_seconds) (?:.*\n){3}/gm
 /**
  * The interval in ms at which the event loop delay is sampled. The default of 10 ms would cost an
  * idle process half a percent of a core.
@@ -82,15 +87,11 @@ export class Metrics {
   }
 
   /**
-   * Registers Node.js's metrics of the process: memory, CPU, event loop, garbage collection. Call
-   * it once for each process, because it starts observers.
+   * Registers Node.js's metrics of the process: memory, CPU, event loop, garbage collection. They
+   * keep their standard names. Call it once for each process, because it starts observers.
    */
   observeProcess(): void {
-    collectDefaultMetrics({
-      register: this.#registry,
-      prefix: PREFIX,
-      eventLoopMonitoringPrecision: EVENT_LOOP_PRECISION_MS,
-    })
+    collectDefaultMetrics({ register: this.#registry, eventLoopMonitoringPrecision: EVENT_LOOP_PRECISION_MS })
   }
 
   /** Describes all metrics, for the documentation. */
@@ -99,8 +100,9 @@ export class Metrics {
   }
 
   /** Returns all metrics in the Prometheus text format. */
-  text(): Promise<string> {
-    return this.#registry.metrics()
+  async text(): Promise<string> {
+    const text = await this.#registry.metrics()
+    return text.replace(READ_BY_OLD_ALERTS, (lines, name) => `${lines}\n${lines.replaceAll(name, `jackdaw_${name}`)}`)
   }
 
   #add(

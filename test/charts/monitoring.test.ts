@@ -38,13 +38,13 @@ async function sampled(): Promise<ReadonlyMap<string, Sampled>> {
 
 /** Returns the metrics in a query with their labels, and whether a rate is used. */
 function uses(expressions: string): readonly { name: string; matched: readonly string[]; rated: boolean }[] {
-  return [...expressions.matchAll(/((?:rate|increase|changes)\()?(jackdaw_[a-z0-9_]+)(?:\{([^}]*)\})?/g)].map(
-    ([, rate, name = '', matchers = '']) => ({
-      name,
-      matched: [...matchers.matchAll(/([a-z_]+)=?[=!]~?"/g)].map(([, label = '']) => label),
-      rated: rate !== undefined && rate !== 'changes(',
-    }),
-  )
+  return [
+    ...expressions.matchAll(/((?:rate|increase|changes)\()?((?:jackdaw|process|nodejs)_[a-z0-9_]+)(?:\{([^}]*)\})?/g),
+  ].map(([, rate, name = '', matchers = '']) => ({
+    name,
+    matched: [...matchers.matchAll(/([a-z_]+)=?[=!]~?"/g)].map(([, label = '']) => label),
+    rated: rate !== undefined && rate !== 'changes(',
+  }))
 }
 
 function dashboardExpressions(): string {
@@ -104,10 +104,10 @@ test('alerts and panels select one release, because a namespace may have several
   assert.ok(expressions.length > 30)
   for (const [selector] of expressions.join('\n').matchAll(/\{[^}]*\}/g))
     assert.ok(selector.includes('pod=~"$release-[0-9]+"'), selector)
-  for (const [name] of expressions.join('\n').matchAll(/jackdaw_[a-z0-9_]+(?!\{|[a-z0-9_])/g))
+  for (const [name] of expressions.join('\n').matchAll(/(?:jackdaw|process|nodejs)_[a-z0-9_]+(?!\{|[a-z0-9_])/g))
     assert.unreachable(`${name} is asked of all releases`)
   const alerts = text('charts/jackdaw/alerts.yaml').replace(/^ {4}\w+: .*$|^#.*$/gm, '')
-  for (const [selector] of alerts.matchAll(/jackdaw_[a-z0-9_]+(?:\{[^}]*\})?/g))
+  for (const [selector] of alerts.matchAll(/(?:jackdaw|process|nodejs)_[a-z0-9_]+(?:\{[^}]*\})?/g))
     assert.ok(selector.includes('<selector>'), selector)
 })
 

@@ -94,7 +94,7 @@ export async function fullness(kube: Kube): Promise<readonly Fullness[]> {
         evictions: figure('jackdaw_evictions_total'),
         bytes: figure('jackdaw_memory_bytes'),
         limitBytes: figure('jackdaw_memory_limit_bytes'),
-        residentBytes: figure('jackdaw_process_resident_memory_bytes'),
+        residentBytes: figure('process_resident_memory_bytes'),
       }
     }),
   )

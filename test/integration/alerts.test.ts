@@ -113,7 +113,7 @@ class MonitoredCluster {
         // The disk of this machine may well be 80 % full.
         if (!RULES.includes(`${name}{`) || name === 'jackdaw_disk_capacity_bytes') continue
         const series = `${name}{pod="${member.name}",instance="${member.child.pid}",${labels}}`
-        values.set(series, name === 'jackdaw_process_start_time_seconds' ? started : value)
+        values.set(series, name.endsWith('process_start_time_seconds') ? started : value)
       }
     }
     // A member that stops may not answer any more.
@@ -221,10 +221,10 @@ for (const policy of ['noeviction', 'volatile-lru']) {
   })
 }
 
-/** Evaluates the rules on made-up series of one pod, whose names lack the prefix. */
+/** Evaluates the rules on made-up series of one pod, whose names may lack the prefix. */
 function evaluateSeries(all: Readonly<Record<string, string>>, ...expectations: object[]): void {
   const series = Object.entries({ 'build_info{}': '1x99', ...all }).map(([name, values]) => ({
-    series: `jackdaw_${name.replace('{', '{pod="jackdaw-0",')}`,
+    series: name.replace(/^(?!process_|nodejs_|jackdaw_)/, 'jackdaw_').replace('{', '{pod="jackdaw-0",'),
     values,
   }))
   assertQueries(INTERVAL_SECONDS, series, expectations)
@@ -290,6 +290,19 @@ for (const [alert, series, below, above, forSeconds] of [
     evaluateSeries({ ...others, [series]: above }, firing(forSeconds - 30), firing(forSeconds, alert))
   })
 }
+
+test('the alerts read the metrics of a process under their standard names, and under those of 0.6.0', () => {
+  for (const prefix of ['', 'jackdaw_']) {
+    const series = {
+      'container_memory_limit_bytes{}': '100x99',
+      ...(prefix === '' ? { 'container_socket_bytes{}': '3x99' } : {}),
+      [`${prefix}process_resident_memory_bytes{}`]: prefix === '' ? '90x99' : '93x99',
+      [`${prefix}nodejs_eventloop_lag_p99_seconds{}`]: '1x99',
+      [`${prefix}process_start_time_seconds{}`]: '0+30x99',
+    }
+    evaluateSeries(series, firing(600, 'MemoryNearLimit', 'EventLoopSlow', 'RestartLoop'))
+  }
+})
 
 test('refused Redis commands raise an alert even if none is executed', () => {
   evaluateSeries({ [errors('client', 'resp')]: '0+1x99' }, firing(930, 'CommandsRefused'))

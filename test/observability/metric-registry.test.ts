@@ -75,14 +75,16 @@ test('invalid and duplicate names are rejected', () => {
   assert.throws(() => metrics.gauge('jackdaw_things', 'Things.', zero), /already been registered/)
 })
 
-test('there is a metric for the build, and process metrics have our prefix', async () => {
+test('there is a metric for the build, and process metrics have their standard names', async () => {
   const metrics = new Metrics('1.2.3')
   metrics.observeProcess()
   const lines = (await metrics.text()).split('\n').filter((line) => line !== '' && !line.startsWith('#'))
   assert.ok(lines.includes(`jackdaw_build_info{version="1.2.3",node_version="${process.version}"} 1`))
-  assert.ok(lines.some((line) => line.startsWith('jackdaw_process_cpu_seconds_total ')))
-  assert.ok(lines.some((line) => line.startsWith('jackdaw_nodejs_eventloop_lag_seconds ')))
-  for (const line of lines) assert.ok(line.startsWith('jackdaw_'), line)
+  assert.ok(lines.some((line) => line.startsWith('process_cpu_seconds_total ')))
+  assert.ok(lines.some((line) => line.startsWith('nodejs_eventloop_lag_seconds ')))
+  const forOldAlerts = lines.filter((line) => /^jackdaw_(process|nodejs)_/.test(line))
+  assert.is(forOldAlerts.length, 3)
+  for (const line of forOldAlerts) assert.ok(lines.includes(line.replace('jackdaw_', '')), line)
 })
 
 test('two instances have separate values', async () => {

@@ -165,7 +165,7 @@ export function registerProtocolMetrics(
     () => read().clients.waiting,
   )
   metrics.gauge(
-    'jackdaw_requests_waiting_for_turn',
+    'jackdaw_requests_waiting_for_work_limit',
     'Requests with many keys or commands that wait for the work limit.',
     () => read().work.length,
   )
