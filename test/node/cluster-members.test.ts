@@ -1,7 +1,7 @@
 /** The members that a node expects. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Swim } from '../../src/membership/index.ts'
+import type { Member, Swim } from '../../src/membership/index.ts'
 import { ClusterMembers } from '../../src/node/cluster-members.ts'
 import type { FeatureLevel } from '../../src/node/feature-level.ts'
 import { FakeClock } from '../support/fake-clock.ts'
@@ -35,6 +35,17 @@ test('a member with other keys counts as incompatible only without Kubernetes, a
     members.refreshView(false, {} as FeatureLevel)
     assert.equal([members.hasIncompatibleMember, members.mayStartAlone()], [isIncompatible, !isIncompatible])
   }
+})
+
+test('a static seed is expected after a stop, but not after it was decommissioned', () => {
+  const options = { name: 'a', replicas: 1, startWaitMs: 1000, maxAbsenceMs: 0, usesKubernetes: false }
+  const members = new ClusterMembers(options, new FakeClock(), { members: () => [] } as unknown as Swim, () => false)
+  members.discovered({ candidates: [], wanted: ['a', 'b', 'c'], isLoaded: true })
+  for (const name of ['b', 'c'])
+    members.memberDown({ name, state: 'left', meta: { decommissioned: name === 'c' } } as Member)
+  assert.equal(members.expected(), ['a', 'b'])
+  members.memberUp('c', false)
+  assert.equal(members.expected(), ['a', 'b', 'c'])
 })
 
 test.run()
