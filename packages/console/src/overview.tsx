@@ -238,7 +238,10 @@ function Members({
               <td>
                 <MemberName name={name} numbers={numbers} />
               </td>
-              <td class="nowrap">
+              <td
+                class="nowrap"
+                colSpan={6 + [hasRoles, hasZones, hasVolumes, versions.length > 1].filter(Boolean).length}
+              >
                 <Icon name="warn" /> Not running
               </td>
             </tr>
