@@ -83,8 +83,8 @@ export class SocketFlow implements InputFlow {
   }
 
   get hasManyKeys(): boolean {
-    const { isDelayed, pipelineKeys } = this.ticket
-    return isDelayed || pipelineKeys > FEW_KEYS || this.#connection.hasManyKeys === true
+    const { isDelayed, pipeline } = this.ticket
+    return isDelayed || pipeline.keys > FEW_KEYS || this.#connection.hasManyKeys === true
   }
 
   holdInput(isHeld: boolean): void {

@@ -18,6 +18,7 @@ import { isAbandoned } from '../cache/response-room.ts'
 import { type Clock, coalesced } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import { CacheError } from '../model/errors.ts'
+import { PipelineSize } from './pipeline-size.ts'
 
 /** The memory of the objects for one key or command in progress. */
 export const KEY_BYTES = 1200
@@ -40,16 +41,6 @@ const ROUND_KEYS = 450
 const RESERVE_SHARE = 1 / 32
 /** The share of the memory that one request counts for at most, so that others run beside it. */
 const MAX_REQUEST_SHARE = 3 / 4
-/**
- * The number of recent reads from which a connection's usual pipeline depth is computed. Lower: a
- * short pause makes a busy connection look like a bulk job. Higher: bulk jobs are noticed later.
- */
-const RECENT_READS = 256
-/**
- * A client that sends this often without becoming idle does not wait for its replies. Its backlog
- * would grow without end behind a flood of its own size, so it may use larger, open classes.
- */
-const STEADY_READS = 4
 /**
  * Work that is dropped with its connection never reports its end, so its memory is released after
  * this time. Lower: clients that time out and reconnect during a failover can fill the heap.
@@ -309,6 +300,7 @@ function maxWaitMs({ requestBytes, delayMs }: RefusableClient, keys: number): nu
  * `admits`, calls `wait` if the answer is no, and counts the work with `begin` and `finish`.
  */
 export class WorkTicket {
+  readonly pipeline: PipelineSize
   readonly #limit: WorkLimit
   readonly #client: RefusableClient | null
   readonly #peer: Peer | null
@@ -322,14 +314,6 @@ export class WorkTicket {
   /** The keys that the client may still begin after its last wait, and the class that pays. */
   #portionKeys = 0
   #portionClass: SizeClass | null = null
-  /** The keys that have begun since the connection was last idle. */
-  #busyKeys = 0
-  /** The same before it was last idle. Not kept for HTTP, where a proxy mixes unrelated clients. */
-  #earlierKeys = 0
-  #recentKeys = 0
-  #recentReads = 0
-  /** How often the client has sent more since it was last idle. */
-  #busyReads = 0
   /** True once a part of the current request has been admitted, so that it cannot be refused. */
   #hasBegun = false
   #isDenied = false
@@ -338,6 +322,7 @@ export class WorkTicket {
   /** Do not call this constructor directly: use `WorkLimit.newTicket`. */
   constructor(limit: WorkLimit, client: RefusableClient | null, peer: Peer | null) {
     this.#limit = limit
+    this.pipeline = new PipelineSize(client === null)
     this.#peer = peer
     this.#client = client
   }
@@ -351,22 +336,10 @@ export class WorkTicket {
     return this.isWaiting || this.#isDenied
   }
 
-  /**
-   * The size of the client's current pipeline, in keys. It is at most what the client usually sends
-   * at once. So a connection that is never idle stays small, even while it has a backlog.
-   */
-  get pipelineKeys(): number {
-    // A pipeline is expected to be as long as the one before.
-    const keys = this.#busyKeys === 0 ? 0 : Math.max(this.#busyKeys, this.#earlierKeys)
-    return Math.min(keys, this.#recentKeys / (this.#recentReads || 1))
-  }
-
   /** Call this after each read that ends what the client has sent at once. */
   received(): void {
-    if (++this.#busyReads >= STEADY_READS) this.#queue?.promote(this)
-    if (++this.#recentReads < RECENT_READS) return
-    this.#recentReads /= 2
-    this.#recentKeys /= 2
+    this.pipeline.countSend()
+    if (this.pipeline.isSteady) this.#queue?.promote(this)
   }
 
   /** Whether work on `keys` may begin now. */
@@ -403,8 +376,7 @@ export class WorkTicket {
       this.#limit.heldKeys += counted
     }
     this.#hasBegun = true
-    this.#busyKeys += keys
-    this.#recentKeys += keys
+    this.pipeline.countKeys(keys)
     return counted
   }
 
@@ -434,9 +406,9 @@ export class WorkTicket {
   /** Call this when the connection has nothing left to do: its next request has nothing ahead. */
   resetWhenIdle(): void {
     if (this.isWaiting) return
-    if (this.#busyKeys > 0 && this.#client === null) this.#earlierKeys = this.#busyKeys
+    this.pipeline.resetWhenIdle()
     this.#freeKeys = 1
-    this.#portionKeys = this.#busyKeys = this.#busyReads = this.#untakenWaitMs = 0
+    this.#portionKeys = this.#untakenWaitMs = 0
     this.#hasBegun = this.#isDenied = false
   }
 
@@ -483,8 +455,9 @@ export class WorkTicket {
   }
 
   #classOf(keys: number): SizeClass {
-    const own = this.#limit.classOf(keys + Math.max(this.#heldKeys, this.pipelineKeys))
-    return this.#busyReads >= STEADY_READS ? own.orLarger(keys) : own
+    const own = this.#limit.classOf(keys + Math.max(this.#heldKeys, this.pipeline.keys))
+    // The backlog of a steady client would grow without end behind a flood of its own size.
+    return this.pipeline.isSteady ? own.orLarger(keys) : own
   }
 
   /** A portion ends when the client outgrows the class that has granted it. */
