@@ -66,7 +66,7 @@ async function run({ options, container, advice, otlpProtocol }: ProcessOptions)
     }
     // Unlike the timers of `clock`, this one keeps the process running. Without it, Node.js would
     // exit with 0 as soon as the ports are closed and a step of the stop waits only for a timer.
-    void server.turn().then(() => setTimeout(timedOut, options.stopTimeoutMs))
+    void server.awaitStopGate().then(() => setTimeout(timedOut, options.stopTimeoutMs))
     server.stop().then(
       () => process.exit(0),
       (error: Error) => {

@@ -14,10 +14,10 @@
  * Each protocol server opens one account for each connection, and reports every change of the
  * connection's memory use to it. The accounts are also the list of clients for `TOP`.
  *
- * If many large requests arrive at once, they take turns. While the buffered input exceeds a
- * quarter of the budget, reading is paused on each connection whose input grows. The connection
- * that has the turn is read until its request is done, so half-read requests cannot deadlock. A
- * client that stalls loses its turn. Small requests with few keys never wait.
+ * If many large requests arrive at once, they are read one at a time. While the buffered input
+ * exceeds a quarter of the budget, reading is paused on each connection whose input grows. One
+ * connection holds the read permit, and is read until its request is done, so half-read requests
+ * cannot deadlock. A client that stalls loses the permit. Small requests with few keys never wait.
  *
  * A complete request with many keys then waits for `requests/work-limit.ts`.
  */
@@ -70,14 +70,14 @@ export interface InputFlow {
 }
 
 /** The right of one connection to be read while the others are paused. */
-interface Turn {
+interface ReadPermit {
   readonly account: ClientAccount
-  /** The socket's `bytesRead` at the start of the turn, and when it last made progress. */
+  /** The socket's `bytesRead` when it got the permit, and when it last made progress. */
   readonly startBytes: number
   progressBytes: number
   /** The number of checks since that progress. */
   checks: number
-  /** The number of checks since the start of the turn. */
+  /** The number of checks since the connection got the permit. */
   age: number
 }
 
@@ -107,11 +107,11 @@ const READ_SHARE = 1 / 8
 /** A request with few keys is never paused while it takes at most this fraction of the budget. */
 const SMALL_INPUT_SHARE = 1 / 2048
 /**
- * A connection loses its turn if it sends less than `progressBytes` within `stalledChecks` checks,
- * or after `maxChecks` in any case. Fewer checks: a lost packet ends a
- * turn, and half-read requests pile up. More: a client that hangs delays the others for longer.
+ * A connection loses the read permit if it sends less than `progressBytes` within `stalledChecks`
+ * checks, or after `maxChecks` in any case. Fewer checks: one lost packet costs a connection the
+ * permit, and half-read requests pile up. More: a client that hangs delays the others for longer.
  */
-const TURN = { checkMs: 100, progressBytes: 64 * 1024, stalledChecks: 4, maxChecks: 100 } as const
+const PERMIT = { checkMs: 100, progressBytes: 64 * 1024, stalledChecks: 4, maxChecks: 100 } as const
 /** The limit for one response is never below this size, so that a whole collection always fits. */
 const LARGEST_RESPONSE_BYTES = 64 * 1024 * 1024
 const MAX_NAME_CHARS = 100
@@ -131,7 +131,7 @@ export class ClientMemory {
   readonly #holding = new Set<ClientAccount>()
   /** The paused connections, in the order in which they were paused. */
   readonly #paused = new Set<ClientAccount>()
-  #turn: Turn | null = null
+  #permit: ReadPermit | null = null
   readonly #checkLater: () => void
   inputBytes = 0
   outputBytes = 0
@@ -163,7 +163,7 @@ export class ClientMemory {
     this.gate = new ConnectionGate(limits.socketBytes ?? Number.POSITIVE_INFINITY, clock, logger)
     const { totalBytes, executionBytes = totalBytes, hasCaughtUp = () => true } = limits
     this.work = new WorkLimit({ executionBytes, waitingBytes: totalBytes * WAITING_SHARE, hasCaughtUp }, clock, logger)
-    this.#checkLater = coalesced(clock, TURN.checkMs, () => this.#checkTurn())
+    this.#checkLater = coalesced(clock, PERMIT.checkMs, () => this.#checkPermit())
   }
 
   /** The size limit for one response, in bytes. */
@@ -228,7 +228,7 @@ export class ClientMemory {
     if (account.bytes === 0) this.#holding.delete(account)
     else this.#holding.add(account)
     if (responseDelta !== 0) this.#responsesChanged(account, responseDelta)
-    if (inputDelta < 0 && this.#turn !== null) this.#inputReleased(account, this.#turn)
+    if (inputDelta < 0 && this.#permit !== null) this.#inputReleased(account, this.#permit)
     // Recheck the requests that wait for response memory, even if memory use has grown. One
     // response at a time may exceed the clients' budget if it could not fit otherwise. After the
     // growth, a waiting response may qualify for that exception.
@@ -256,12 +256,12 @@ export class ClientMemory {
   }
 
   /**
-   * How much more input the connections that do not have the turn may hold. The requests that the
+   * How much more input the connections without the read permit may hold. The requests that the
    * work limit can refuse have a share of their own, so they do not slow down other uploads.
    */
   get #freeInputBytes(): number {
     const { waitingBytes } = this.work
-    const inputBytes = this.inputBytes - waitingBytes - (this.#turn?.account.inputBytes ?? 0)
+    const inputBytes = this.inputBytes - waitingBytes - (this.#permit?.account.inputBytes ?? 0)
     return (this.limits.totalBytes - waitingBytes - this.#stateBytes) * PAUSE_SHARE - inputBytes
   }
 
@@ -270,19 +270,19 @@ export class ClientMemory {
   }
 
   #pause(account: ClientAccount): void {
-    if (this.#hasSmallInput(account) || account === this.#turn?.account || this.#paused.has(account)) return
+    if (this.#hasSmallInput(account) || account === this.#permit?.account || this.#paused.has(account)) return
     this.#paused.add(account)
     account.flow.holdInput(true)
-    if (this.#turn === null) this.#passTurn()
+    if (this.#permit === null) this.#passPermit()
   }
 
   #resume(account: ClientAccount): void {
     if (this.#paused.delete(account)) account.flow.holdInput(false)
   }
 
-  #inputReleased(account: ClientAccount, turn: Turn): void {
+  #inputReleased(account: ClientAccount, permit: ReadPermit): void {
     if (this.#hasSmallInput(account)) this.#resume(account)
-    if (account === turn.account && this.#isServed(turn)) this.#passTurn()
+    if (account === permit.account && this.#isServed(permit)) this.#passPermit()
     let freeBytes = this.#freeInputBytes
     for (const paused of this.#paused) {
       if (freeBytes < 0) break
@@ -292,34 +292,37 @@ export class ClientMemory {
   }
 
   /**
-   * Whether the connection has completed a request in its turn. The input of a pipeline may never
-   * be empty, but it holds much less than the client has sent.
+   * Whether the connection has completed a request since it got the permit. The input of a pipeline
+   * may never be empty, but it holds much less than the client has sent.
    */
-  #isServed({ account, startBytes }: Turn): boolean {
+  #isServed({ account, startBytes }: ReadPermit): boolean {
     return this.#hasSmallInput(account) || account.flow.socket.bytesRead - startBytes > 2 * account.inputBytes
   }
 
-  #passTurn(): void {
+  #passPermit(): void {
     const [account] = this.#paused
-    this.#turn = null
+    this.#permit = null
     if (account === undefined) return
     const { bytesRead } = account.flow.socket
-    this.#turn = { account, startBytes: bytesRead, progressBytes: bytesRead, checks: 0, age: 0 }
+    this.#permit = { account, startBytes: bytesRead, progressBytes: bytesRead, checks: 0, age: 0 }
     this.#resume(account)
     this.#checkLater()
   }
 
-  /** Counts checks instead of time, so that a pause of this process does not end a turn. */
-  #checkTurn(): void {
-    const turn = this.#turn
-    if (turn === null) return
-    const { socket, isExecuting } = turn.account.flow
-    if (socket.bytesRead - turn.progressBytes >= TURN.progressBytes) {
-      turn.progressBytes = socket.bytesRead
-      turn.checks = 0
-    } else turn.checks++
-    const isStalled = !isExecuting && turn.checks >= TURN.stalledChecks
-    if (this.#isServed(turn) || isStalled || ++turn.age >= TURN.maxChecks) this.#passTurn()
+  /**
+   * Counts checks instead of time, so that a pause of this process does not cost a connection its
+   * permit.
+   */
+  #checkPermit(): void {
+    const permit = this.#permit
+    if (permit === null) return
+    const { socket, isExecuting } = permit.account.flow
+    if (socket.bytesRead - permit.progressBytes >= PERMIT.progressBytes) {
+      permit.progressBytes = socket.bytesRead
+      permit.checks = 0
+    } else permit.checks++
+    const isStalled = !isExecuting && permit.checks >= PERMIT.stalledChecks
+    if (this.#isServed(permit) || isStalled || ++permit.age >= PERMIT.maxChecks) this.#passPermit()
     else this.#checkLater()
   }
 
@@ -337,7 +340,7 @@ export class ClientMemory {
   /**
    * Returns the connection to evict: the one that uses the most memory. Responses that backpressure
    * has admitted (`grantedBytes`) are not counted. In a tie, returns the connection that has held
-   * memory longest. The connection that has the turn is spared unless it is very large, because
+   * memory longest. The connection with the read permit is spared unless it is very large, because
    * otherwise no request might ever arrive completely.
    */
   #largest(): ClientAccount {
@@ -346,7 +349,7 @@ export class ClientMemory {
     const sparedBytes = this.limits.totalBytes * PAUSE_SHARE
     for (const account of this.#holding) {
       const bytes = account.ungrantedBytes
-      if (bytes <= largestBytes || (account === this.#turn?.account && bytes <= sparedBytes)) continue
+      if (bytes <= largestBytes || (account === this.#permit?.account && bytes <= sparedBytes)) continue
       largest = account
       largestBytes = bytes
     }

@@ -16,18 +16,18 @@ export const GIVE_UP_MS = 5_000
 /** Period in which a stopping member checks whether all its slots are transferred. */
 export const TRANSFER_CHECK_MS = 20
 /**
- * A deleted pod stops waiting for its turn when its grace period has `stopTimeoutMs` and this time
- * left. It covers the delay with which the member has learned of the deletion.
+ * A deleted pod stops waiting for other pods when only `stopTimeoutMs` plus this margin is left of
+ * its grace period. The margin is needed because the member learns of its deletion late.
  */
 export const KILL_MARGIN_MS = 5_000
-/** Period in which a deleted pod checks whether its turn has come. */
-export const TURN_CHECK_MS = 100
+/** Period in which a deleted pod checks whether it may stop. */
+export const STOP_CHECK_MS = 100
 /**
  * If another pod is deleted too, a deleted pod keeps its slots for at least this time, in which it
  * hears whether the other one has begun to leave. Lower: both may leave together. Higher than the
  * chart's pause before SIGTERM: such a stop takes longer.
  */
-export const TURN_NOTICE_MS = 2_000
+export const STOP_NOTICE_MS = 2_000
 
 // Other members
 
@@ -42,7 +42,7 @@ export const NOT_RUNNING_MS = 5_000
  * `startWaitMs` apart, if that is shorter). The interval must be long enough for a pod to pass its
  * readiness probe, and for the others to see that. Higher: a pod that is really alone serves later.
  */
-export const START_TURN_MS = 15_000
+export const START_STAGGER_MS = 15_000
 /**
  * A member can hear of another process that gossip does not know, for example as the primary of a
  * slot. If gossip still does not know the process after this time, the process is assumed to have

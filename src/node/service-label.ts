@@ -123,7 +123,7 @@ export class ServiceLabel {
     const { clock, isPrimary, labels, membership } = this.#parts
     if (labels?.hasPrimary !== true) return
     const own = isPrimary() ? this.#pods.find(({ uid }) => uid === membership.self().meta.uid) : undefined
-    // A deleted pod can become the primary while it waits for its turn (`stop-turn.ts`). It sets
+    // A deleted pod can become the primary while it waits for other pods (`stop-gate.ts`). It sets
     // its own label, but removes none, because it will soon leave the Service.
     const serves = own?.stopping === false && !own.lacksPrimaryLabel && !own.lacksLabel && own.isReady
     for (const pod of this.#pods) {

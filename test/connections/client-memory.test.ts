@@ -107,7 +107,9 @@ test('a connection over its own limit is closed, even if the total is below its 
 
 const MIB = 1024 * 1024
 
-/** Clients with more than a quarter of the budget. `b` has the turn, and `c` and `d` are paused. */
+/**
+ * Clients with more than a quarter of the budget. `b` has the permit, and `c` and `d` are paused.
+ */
 function crowd() {
   const clock = new FakeClock()
   const memory = clientMemory({ totalBytes: 40 * MIB }, clock)
@@ -122,7 +124,7 @@ function crowd() {
   return { a, b, c, e, held, clock }
 }
 
-test('above a quarter of the budget, large requests take turns, and small ones do not wait', () => {
+test('above a quarter of the budget, large requests are read one at a time, and small ones do not wait', () => {
   const { a, b, e, held, clock } = crowd()
   e.send(1000)
   for (let i = 0; i < 30; i++) {
@@ -137,7 +139,7 @@ test('above a quarter of the budget, large requests take turns, and small ones d
   assert.is(clock.pending, 0)
 })
 
-test('a request with many keys takes turns, however small it is', () => {
+test('a request with many keys needs the read permit, however small it is', () => {
   const { e, held } = crowd()
   e.hasManyKeys = true
   e.send(1000)
@@ -160,7 +162,7 @@ test('input is limited to a quarter of the memory that waiting requests and stat
   a?.account.update(4 * MIB, 0, 8 * MIB)
   b?.send(7 * MIB)
   assert.is(memory.readBytes(true), READ_BYTES)
-  // `c` gets the turn, so its input does not count.
+  // `c` gets the permit, so its input does not count.
   c?.send(MIB)
   assert.is(memory.readBytes(true), READ_BYTES)
   b?.send(1)
@@ -168,22 +170,22 @@ test('input is limited to a quarter of the memory that waiting requests and stat
   assert.equal([a?.held, b?.held, c?.held, memory.readBytes(true)], [false, true, false, (5 * MIB) / 3])
 })
 
-test('the connection that has the turn is spared, unless it uses more than a quarter of the budget', () => {
+test('the connection that has the permit is spared, unless it uses more than a quarter of the budget', () => {
   for (const [bytes, name] of [
     [25, 'other'],
-    [26, 'turn'],
+    [26, 'holder'],
   ] as const) {
     const memory = clientMemory({ totalBytes: 100 }, new FakeClock())
     const evicted: string[] = []
-    const [other, turn] = ['other', 'turn'].map((name) => new FakeClient(name, memory, evicted))
+    const [other, holder] = ['other', 'holder'].map((name) => new FakeClient(name, memory, evicted))
     other?.send(20)
-    turn?.send(bytes)
+    holder?.send(bytes)
     for (let i = 0; i < 3; i++) new FakeClient('later', memory, evicted).send(20)
     assert.equal(evicted, [name])
   }
 })
 
-test('a slow upload keeps its turn for at most ten seconds', () => {
+test('a slow upload keeps its permit for at most ten seconds', () => {
   const { b, held } = crowd()
   for (let i = 0; i < 34; i++) {
     b.send(100_000)
@@ -191,7 +193,7 @@ test('a slow upload keeps its turn for at most ten seconds', () => {
   }
 })
 
-test('a client that stalls loses its turn, but much later if it waits for the member', () => {
+test('a client that stalls loses its permit, but much later if it waits for the member', () => {
   const { b, c, held } = crowd()
   c.isExecuting = true
   assert.is(held(400), 'd')
@@ -200,7 +202,7 @@ test('a client that stalls loses its turn, but much later if it waits for the me
   assert.is(held(1000), 'b')
 })
 
-test('an endless pipeline does not keep the turn', () => {
+test('an endless pipeline does not keep the permit', () => {
   const { b, held } = crowd()
   b.socket.bytesRead += 3 * MIB
   assert.is(held(100), 'd')
@@ -487,7 +489,7 @@ test('gRPC: connections with incomplete messages are closed', async () => {
   await until(() => memory.inputBytes === 0, 'all is given back')
 })
 
-/** The options of a server whose budget holds few large requests. No turn ends by time. */
+/** The options of a server whose budget holds few large requests. No read permit expires. */
 function smallServer() {
   const memory = clientMemory({ totalBytes: LIMIT }, withTimersOf(new FakeClock()))
   const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 100, idleTimeoutMs: 0 }

@@ -106,7 +106,7 @@ test('held or waiting input pauses the socket unless the connection has ended, a
   assert.equal([flow.delayMs(sinceMs + 5), flow.delayMs(sinceMs + 50)], [35, 0])
 })
 
-test('the second request of a pipeline waits for its turn in the work limit, unless the connection closes', () => {
+test('the second request of a pipeline waits in the work limit, unless the connection closes', () => {
   for (const closes of [false, true]) {
     const { clock, memory, events, connection, flow } = flowScene()
     for (let i = 0; i < 150; i++) memory.work.newTicket().begin(4)

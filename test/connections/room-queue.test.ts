@@ -118,7 +118,7 @@ test('a request of unknown size passes slow downloads, unless they exceed the bu
   }
 })
 
-test('a request gets its turn although input fills the budget', () => {
+test('a request gets room although input fills the budget', () => {
   const { a, b, events } = scene()
   a.account.update(0, 0, 9 * MIB)
   b.ask(5 * MIB)

@@ -9,7 +9,7 @@ import { snapshotOf } from './pods.ts'
 const test = suite('start gate')
 
 const STARTED_MS = 50_000
-const TURN_MS = 15_000
+const STAGGER_MS = 15_000
 
 interface Facts {
   readonly usesKubernetes?: boolean
@@ -75,12 +75,12 @@ for (const [isClosed, rule, pods, facts] of [
     assert.is(scene(pods, facts).gate.isClosed, isClosed))
 
 for (const [rule, pods, expectedMs, facts] of [
-  ['a majority has the first turn', 'running self reached', 0],
-  ['the lowest pod of the rest has the next turn', 'none self running running', STARTED_MS + TURN_MS],
-  ['a lower unreached pod takes a turn', 'running self running', STARTED_MS + 2 * TURN_MS],
-  ['a lower reached pod takes no turn', 'reached self running running', STARTED_MS + TURN_MS],
-  ['a turn is not longer than startWaitMs', 'running self', STARTED_MS + 2000, { startWaitMs: 1000 }],
-  ['a member that has met the cache needs no turn', 'running self running', 0, MET],
+  ['a majority starts first', 'running self reached', 0],
+  ['the lowest pod of the rest starts next', 'none self running running', STARTED_MS + STAGGER_MS],
+  ['a lower unreached pod adds a delay', 'running self running', STARTED_MS + 2 * STAGGER_MS],
+  ['a lower reached pod adds no delay', 'reached self running running', STARTED_MS + STAGGER_MS],
+  ['a delay is not longer than startWaitMs', 'running self', STARTED_MS + 2000, { startWaitMs: 1000 }],
+  ['a member that has met the cache needs no delay', 'running self running', 0, MET],
   ['there are no turns without Kubernetes', 'running self running', 0, { usesKubernetes: false }],
 ] as const)
   test(rule, () => assert.is(scene(pods, facts).gate.waitsFromMs, expectedMs))
@@ -92,8 +92,8 @@ test('the turns count from the first start of the latest pod, or from the last c
     return gate.waitsFromMs - STARTED_MS
   }
   const restart = ['none self running running', 'none self pending running', 'none self running running']
-  assert.equal(restart.map(fromMs), Array(3).fill(1000 + TURN_MS))
-  assert.equal(['none self ready running', ...restart].map(fromMs), Array(4).fill(4000 + TURN_MS))
+  assert.equal(restart.map(fromMs), Array(3).fill(1000 + STAGGER_MS))
+  assert.equal(['none self ready running', ...restart].map(fromMs), Array(4).fill(4000 + STAGGER_MS))
   assert.is(fromMs('none self reached running'), 4000)
 })
 

@@ -89,7 +89,7 @@ const FAN_OUTS: readonly Request[] = [
 const FAILED = /^[45]\d\d |^-|^ERR|"error"|"code"|closed/m
 
 for (const count of [10, 100, 500, 5000])
-  test(`no request for ${count} keys begins before its turn`, async () => {
+  test(`no request for ${count} keys begins before it is admitted`, async () => {
     const { servers, ask, waiting, executed, release } = await saturated()
     try {
       const requests = [...requestsFor(count), ...FAN_OUTS]

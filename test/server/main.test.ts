@@ -7,9 +7,9 @@ import { Server } from '../../src/server/server.ts'
 
 const test = suite('main')
 
-test('a stop exits with 1 after stopTimeoutMs, which counts from its turn', async () => {
-  const turn = Promise.withResolvers<void>()
-  mock.method(Server, 'start', async () => ({ turn: () => turn.promise, stop: () => new Promise(() => {}) }))
+test('a stop exits with 1 after stopTimeoutMs, which counts from the opening of the stop gate', async () => {
+  const gate = Promise.withResolvers<void>()
+  mock.method(Server, 'start', async () => ({ awaitStopGate: () => gate.promise, stop: () => new Promise(() => {}) }))
   process.argv.splice(2, Number.POSITIVE_INFINITY, '--host=127.0.0.1', '--log-level=silent', '--stop-timeout-ms=30000')
   await import('../../src/main.ts')
   const exit = mock.method(process, 'exit', () => {})
@@ -22,7 +22,7 @@ test('a stop exits with 1 after stopTimeoutMs, which counts from its turn', asyn
   try {
     process.emit('SIGTERM')
     assert.equal(await exitsAfter(120_000), [])
-    turn.resolve()
+    gate.resolve()
     assert.equal([await exitsAfter(29_999), await exitsAfter(1)], [[], [1]])
   } finally {
     mock.reset()

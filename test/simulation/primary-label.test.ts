@@ -40,7 +40,7 @@ scenario('the Service has a pod throughout a rolling update, and the primary sta
   assert.equal([primary(), run.platform.primaryPods()], [after, [after]])
 })
 
-scenario('a deleted pod that becomes the primary while it waits for its turn joins the Service', (run, primary) => {
+scenario('a deleted pod that becomes the primary while it waits for other pods joins the Service', (run, primary) => {
   const first = primary()
   // Both other pods wait for the unready pod, so either successor is deleted.
   run.platform.setReady(first, false)

@@ -259,7 +259,7 @@ for (const pods of [2, 3]) {
   })
 }
 
-test('30 pods that start together wait for no turn', () => {
+test('30 pods that start together are not staggered', () => {
   const run = cluster({ nodes: 30, seed: 13 })
   run.startAll()
   run.untilReady(START_MS)

@@ -267,7 +267,7 @@ export class Cluster {
     const instance = this.instance(name)
     this.#stops.set(instance, done)
     this.platform.stopping(name)
-    instance.node.awaitTurn(() => this.#end(instance, timeoutMs))
+    instance.node.awaitStopGate(() => this.#end(instance, timeoutMs))
   }
 
   #end(instance: Instance, timeoutMs: number): void {

@@ -78,7 +78,7 @@ export class SimulatedConnection implements Output {
     room.release()
   }
 
-  onTurn(): void {
+  onAdmission(): void {
     this.#execute()
   }
 

@@ -9,8 +9,8 @@
  *    and cannot get it now. Such writes form no queue, so that writes to other keys go on.
  * 3. The disk of a store, while it is behind (`disk-queue.ts`).
  *
- * None of these needs a slot lock, and a write whose turn has come leaves its queue even if its
- * slot is locked. So a write that holds locks can wait here without a deadlock.
+ * None of these needs a slot lock, and the first write of a queue leaves it even if its slot is
+ * locked. So a write that holds locks can wait here without a deadlock.
  *
  * While the disk of a store is full or failing, writes do not wait: their executor refuses them.
  * The callers also keep the order of a connection's writes.
@@ -56,7 +56,7 @@ export class WriteGate {
   /** The large writes that have waited for memory. They do not wait for it again. */
   readonly #withMemory = new WeakSet<Write>()
   /** The write that is leaving the queue of the disk. */
-  #turn: Write | null = null
+  #dequeued: Write | null = null
   #isClosed = false
 
   constructor(context: Context) {
@@ -84,7 +84,7 @@ export class WriteGate {
     if (write === null) return null
     if (this.#lacksMemory(write)) return 'write-memory'
     if (this.#lacksReplica(write)) return 'new-replica'
-    return this.#disk.delays && write !== this.#turn && write.isCommit !== true ? 'disk' : null
+    return this.#disk.delays && write !== this.#dequeued && write.isCommit !== true ? 'disk' : null
   }
 
   /** Calls `resume` or `fail` of the waiter, once. */
@@ -141,9 +141,9 @@ export class WriteGate {
 
   #waitForDisk(write: Write, waiter: Waiter): void {
     const begin = (): void => {
-      this.#turn = write
+      this.#dequeued = write
       waiter.resume()
-      this.#turn = null
+      this.#dequeued = null
     }
     const untilMs = waiter.isPatient ? null : waiter.deadlineMs
     this.#disk.wait({ bytes: write.bytes, untilMs, begin, fail: (error) => waiter.fail(error) })

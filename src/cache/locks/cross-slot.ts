@@ -44,7 +44,7 @@ import { isAbandoned, type ResponseRoom, UNKNOWN_BYTES, whenRoom } from '../resp
 import { LockedEntries, LockedRunner } from './locked-entries.ts'
 import type { RemoteCollection } from './remote-collection.ts'
 import { LARGE_VALUES, type LockResponse, type SlotLocks, tooLarge } from './slot-locks.ts'
-import { type EndTurn, TransactionQueues } from './transaction-queues.ts'
+import { type LeaveQueue, TransactionQueues } from './transaction-queues.ts'
 
 /**
  * An upper bound for the bytes that one write needs in a message for its timestamps and length
@@ -72,7 +72,7 @@ export interface CrossSlotRequest {
 }
 
 interface StartedRequest extends CrossSlotRequest {
-  readonly endTurn: EndTurn
+  readonly leaveQueue: LeaveQueue
 }
 
 interface Attempt {
@@ -123,12 +123,12 @@ export class CrossSlotTransactions {
       return
     }
     request.timing?.wait('lock')
-    this.#queues.enter(request.keys, (sinceMs, endTurn) => {
+    this.#queues.enter(request.keys, (sinceMs, leaveQueue) => {
       const done = (error: CacheError | null): void => {
-        endTurn(error === null)
+        leaveQueue(error === null)
         request.done(error)
       }
-      this.#attempt({ ...request, done, endTurn }, sinceMs + this.#context.forwardTimeoutMs)
+      this.#attempt({ ...request, done, leaveQueue }, sinceMs + this.#context.forwardTimeoutMs)
     })
   }
 
@@ -177,7 +177,7 @@ export class CrossSlotTransactions {
     const { room, requester, timing, done } = request
     if (room?.take(UNKNOWN_BYTES) === false) {
       this.#unlockAll(attempt, keys.length)
-      request.endTurn(false)
+      request.leaveQueue(false)
       whenRoom(clock, { room, requester, timing, fail: done }, UNKNOWN_BYTES, () => this.run(request))
       return
     }

@@ -11,8 +11,8 @@ import type { Clock } from '../../lib/clock.ts'
 import { slotOf } from '../../model/slot.ts'
 import { MAX_RIVAL_TRANSACTIONS } from '../options.ts'
 
-/** Gives a transaction's turn to the next one. Only the first call counts. */
-export type EndTurn = (hasSucceeded: boolean) => void
+/** Lets the next transaction in the queue start. Only the first call counts. */
+export type LeaveQueue = (hasSucceeded: boolean) => void
 
 interface Queue {
   readonly waiting: (() => void)[]
@@ -30,13 +30,13 @@ export class TransactionQueues {
   }
 
   /** Calls `start`, now or later, with the time from which the transaction's timeout counts. */
-  enter(keys: readonly Buffer[], start: (sinceMs: number, endTurn: EndTurn) => void): void {
+  enter(keys: readonly Buffer[], start: (sinceMs: number, leaveQueue: LeaveQueue) => void): void {
     const name = [...new Set(keys.map((key) => slotOf(key)))].sort().join()
     const arrivedMs = this.#clock.now()
     const queue = this.#queues.get(name) ?? { waiting: [], running: 0, lastSuccessMs: arrivedMs }
     this.#queues.set(name, queue)
     let hasEnded = false
-    const endTurn: EndTurn = (hasSucceeded) => {
+    const leaveQueue: LeaveQueue = (hasSucceeded) => {
       if (hasEnded) return
       hasEnded = true
       if (hasSucceeded) queue.lastSuccessMs = this.#clock.now()
@@ -44,7 +44,7 @@ export class TransactionQueues {
       if (next !== undefined) this.#clock.soon(next)
       else if (--queue.running === 0) this.#queues.delete(name)
     }
-    const begin = (): void => start(Math.max(arrivedMs, queue.lastSuccessMs), endTurn)
+    const begin = (): void => start(Math.max(arrivedMs, queue.lastSuccessMs), leaveQueue)
     if (queue.running === MAX_RIVAL_TRANSACTIONS) queue.waiting.push(begin)
     else {
       queue.running++

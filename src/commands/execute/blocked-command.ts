@@ -79,7 +79,7 @@ export class BlockedCommand {
           this.#done(...result)
         }
         // If this attempt of the blocked command throws, reject the attempt's promise. Otherwise
-        // the other clients that are blocked on the same keys would wait forever for their turn.
+        // the other clients that are blocked on the same keys would wait forever behind this one.
         const boundary = new ErrorBoundary(reject)
         const tryNext = (found: Attempt): void => {
           session.room?.release()

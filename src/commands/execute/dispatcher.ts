@@ -236,7 +236,7 @@ export class Dispatcher {
    * then try again later.
    */
   refuse(error: string, command: ResolvedCommand | null = null): boolean {
-    if (!this.idle || !this.#pipeline.hasTurn(1)) return false
+    if (!this.idle || !this.#pipeline.requestAdmission(1)) return false
     this.#output.ticket.charge(1)
     this.#lastWasCheap = false
     this.#queue?.abort()
@@ -410,7 +410,7 @@ export class Dispatcher {
     if (server.handover.isHolding && found !== undefined && this.#needsSubscribers(found)) return false
     const pipeline = this.#pipeline
     const keys = workOf(found, args, this.#queue)
-    if (!pipeline.hasTurn(keys)) return false
+    if (!pipeline.requestAdmission(keys)) return false
     session.commands++
     const request = pipeline.open(this.#overlaps, this.#repliesOff(), keys)
     if (found !== undefined && mayBlock(found, args)) {

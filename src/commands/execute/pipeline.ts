@@ -64,7 +64,7 @@ export interface Output {
    * Like `proceed`, when the wait in the work limit has ended. The connection must retry the
    * command synchronously, unless the request is refused.
    */
-  onTurn(refusal: CacheError | null): void
+  onAdmission(refusal: CacheError | null): void
 }
 
 export interface PipelineContext {
@@ -148,9 +148,9 @@ export class Pipeline implements RequestOwner {
    * Whether the work limit admits a command for `keys` now. If not, the client joins a queue, but
    * only once its earlier commands have finished: until then, they make it look larger than it is.
    */
-  hasTurn(keys: number): boolean {
+  requestAdmission(keys: number): boolean {
     if (this.#ticket.admits(keys)) return true
-    if (this.idle) this.#ticket.wait(keys, (refusal) => this.#output.onTurn(refusal))
+    if (this.idle) this.#ticket.wait(keys, (refusal) => this.#output.onAdmission(refusal))
     return false
   }
 
@@ -175,9 +175,9 @@ export class Pipeline implements RequestOwner {
   }
 
   /**
-   * Begins a command for `keys`, which must have its turn. The pipeline must be idle, or open if
-   * the command `overlaps`. The caller then writes the reply to `writerOf`, or calls `execute` or
-   * `defer`. Finally it calls `settle`.
+   * Begins a command for `keys`, which the work limit must have admitted. The pipeline must be
+   * idle, or open if the command `overlaps`. The caller then writes the reply to `writerOf`, or
+   * calls `execute` or `defer`. Finally it calls `settle`.
    */
   open(overlaps: boolean, silent: boolean, keys: number): InFlightRequest {
     const request = this.#nextRequest()
@@ -286,7 +286,7 @@ export class Pipeline implements RequestOwner {
    * then had no effect.
    */
   begin(command: ResolvedCommand, args: Arguments): boolean {
-    if (!this.isOpen || !this.hasTurn(1)) return false
+    if (!this.isOpen || !this.requestAdmission(1)) return false
     try {
       ;(command.action as OneOperation).prepare(args, this.#nextRequest().operation)
     } catch (error) {
@@ -304,7 +304,7 @@ export class Pipeline implements RequestOwner {
    * Starts request `i` of a batch. Returns false if the request has to wait; it then had no effect.
    */
   beginAt(batch: CommandBatch, i: number): boolean {
-    if (!this.isOpen || !this.hasTurn(1)) return false
+    if (!this.isOpen || !this.requestAdmission(1)) return false
     const request = this.#nextRequest()
     const { buffer, keyStart, keyEnd, valueStart, valueEnd } = batch
     const valueAt = valueStart[i] as number
@@ -444,7 +444,9 @@ export class Pipeline implements RequestOwner {
     this.#trace.finished(this.#session, command, args, key, timing.update())
   }
 
-  /** Publishes the waiting messages whose turn has come. O(commands in the queue). */
+  /**
+   * Publishes the waiting messages that no earlier command holds back. O(commands in the queue).
+   */
   #publish(): void {
     if (this.#order.publishers === 0 || this.#isPublishing || this.#order.isAbandoned) return
     this.#isPublishing = true

@@ -6,7 +6,7 @@
  * connection has a memory budget for large requests, in which such a request reserves its announced
  * length until it is answered. While the request waits for that reservation, its stream is paused,
  * and HTTP/2 flow control stops the client. Small requests do not wait for the budget. The stream
- * is also paused while its connection waits for its turn in `ClientMemory`.
+ * is also paused while its connection waits for the read permit of `ClientMemory`.
  */
 import assert from 'node:assert/strict'
 import type { ServerHttp2Stream } from 'node:http2'

@@ -143,7 +143,7 @@ export function serviceOf(
         if (running instanceof Promise) running.catch(fail)
       }
       try {
-        cache.inTurn(keysIn?.(call.request) ?? 1, begin)
+        cache.whenAdmitted(keysIn?.(call.request) ?? 1, begin)
       } catch (error) {
         fail(error)
       }

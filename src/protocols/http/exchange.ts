@@ -195,7 +195,7 @@ export class Exchange implements Requester {
       }
       const content = bodyOf(route, this.request, body)
       if (typeof route.work !== 'function') this.#callRoute(content)
-      else this.cache.inTurn(route.work(content), () => this.#callRoute(content))
+      else this.cache.whenAdmitted(route.work(content), () => this.#callRoute(content))
     } catch (error) {
       this.fail(error)
     }

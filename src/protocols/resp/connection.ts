@@ -292,7 +292,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     else this.#schedule()
   }
 
-  onTurn(): void {
+  onAdmission(): void {
     this.#work()
   }
 

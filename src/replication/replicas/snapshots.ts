@@ -115,7 +115,7 @@ export class Snapshots {
     this.#sender.onAllAcknowledged(() => {
       this.#partsInFlight--
       this.#bytesInFlight -= bytes
-      // Writes that wait for space in the stream get their turn between two large values.
+      // Writes that wait for space in the stream can proceed between two large values.
       if (bytes >= CONGESTED_BYTES) this.#continueLater()
       else this.#continueSoon()
     })

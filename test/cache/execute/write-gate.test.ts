@@ -315,7 +315,7 @@ test('a failing disk admits reads and no writes, and a member without a disk is 
   assert.ok(gate.isOpen(7, 1, AckMode.Local))
 })
 
-test('a write passes the queue of the disk only during its turn', () => {
+test('a write passes the queue of the disk only while it is being dequeued', () => {
   const { clock, log, gate, events, wait } = gateScene('wait')
   const [, last] = [wait(), wait()]
   log.admission = 'accept'

@@ -47,15 +47,15 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'second-cache.test.ts',
     test: 'two pods of a store start from their volumes',
   },
-  'stop-without-turn': {
+  'no-stop-gate': {
     consequence: 'a second update stops two pods together, and the third one evicts keys',
-    rewrites: [{ file: 'node/stop-turn.ts', find: 'leftMs > 0 &&', replace: 'false &&' }],
+    rewrites: [{ file: 'node/stop-gate.ts', find: 'leftMs > 0 &&', replace: 'false &&' }],
     seed: 100_000_005,
   },
-  'turn-without-notice': {
+  'stop-without-notice': {
     consequence: 'two pods that are deleted a moment apart leave together',
-    rewrites: [{ file: 'node/stop-turn.ts', find: 'waitedMs < TURN_NOTICE_MS', replace: 'false' }],
-    file: 'stop-turn.test.ts',
+    rewrites: [{ file: 'node/stop-gate.ts', find: 'waitedMs < STOP_NOTICE_MS', replace: 'false' }],
+    file: 'stop-gate.test.ts',
     test: 'a pod waits for a higher one that was deleted a moment earlier',
   },
   'changes-of-a-dead-primary': {

@@ -112,11 +112,11 @@ export class CommandClient implements Output {
     const commands = kind === 'command' ? 1 : maxCommands(body)
     if (commands === 1 || this.ticket.admits(commands)) this.#open(kind, body, settings)
     else {
-      const turn = (refusal: CacheError | null): void => {
+      const open = (refusal: CacheError | null): void => {
         if (refusal !== null) throw refusal
         this.#open(kind, body, settings)
       }
-      this.ticket.wait(commands, this.#exchange.boundary.around(turn))
+      this.ticket.wait(commands, this.#exchange.boundary.around(open))
     }
   }
 
@@ -153,7 +153,7 @@ export class CommandClient implements Output {
     })
   }
 
-  onTurn(refusal: CacheError | null): void {
+  onAdmission(refusal: CacheError | null): void {
     this.#isAbandoned ||= refusal === ABANDONED
     if (refusal === null || this.#isAbandoned) {
       this.#work()
@@ -210,8 +210,8 @@ export class CommandClient implements Output {
   #execute(): void {
     while (this.#hasCommand() && !this.#yielded && !this.#response.isFull) {
       if (!this.#step()) {
-        // If the command waits neither for earlier ones nor for its turn, a server-wide pause such
-        // as CLIENT PAUSE is the reason, so register to be resumed when it ends.
+        // If the command waits neither for earlier ones nor for the work limit, a server-wide pause
+        // such as CLIENT PAUSE is the reason, so register to be resumed when it ends.
         if (this.#dispatcher.idle && this.#isServing && !this.ticket.isWaiting) this.#context.paused.add(this)
         return
       }

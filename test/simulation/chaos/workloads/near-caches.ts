@@ -131,7 +131,7 @@ class Client {
       ticket: memory.work.newTicket(),
       replied: (one) => one.release(),
       proceed: () => this.#execute(),
-      onTurn: () => this.#execute(),
+      onAdmission: () => this.#execute(),
     })
     this.#send(null, 'CLIENT', 'TRACKING', 'ON')
   }

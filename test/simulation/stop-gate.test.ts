@@ -6,16 +6,16 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SILENT } from '../../src/lib/logger.ts'
-import { KILL_MARGIN_MS, TURN_NOTICE_MS } from '../../src/node/options.ts'
+import { KILL_MARGIN_MS, STOP_NOTICE_MS } from '../../src/node/options.ts'
 import { type Cluster, cluster, STOP_TIMEOUT_MS } from '../support/cluster.ts'
 import { GRACE_MS } from '../support/platform.ts'
 import { Scene } from '../support/scene.ts'
 import { StatefulSet } from '../support/stateful-set.ts'
 import { ALL_OVERLAPS_FROM, chaos } from './chaos/chaos.ts'
 
-const test = suite('simulation: the turn of a deleted pod')
+const test = suite('simulation: stop gate')
 
-/** The time in which a member hears from the API, and checks its turn. */
+/** The time in which a member hears from the API, and checks its stop gate. */
 const NEWS_MS = 200
 /** Twice this time is less than the longest wait. */
 const LONG_MS = 14_000
@@ -105,7 +105,7 @@ for (const [event, happen] of Object.entries<(run: Cluster) => void>({
   test(`the wait ends when ${event}`, () => {
     const run = waiting()
     let isStopping = false
-    run.instance('jackdaw-2').node.awaitTurn(() => (isStopping = true))
+    run.instance('jackdaw-2').node.awaitStopGate(() => (isStopping = true))
     assert.not.ok(isStopping)
     happen(run)
     run.clock.advance(NEWS_MS)
@@ -184,7 +184,7 @@ test('no pod waits in a plain update', () => {
 
 for (const [nodes, withinMs] of [
   [1, NEWS_MS],
-  [2, TURN_NOTICE_MS + NEWS_MS],
+  [2, STOP_NOTICE_MS + NEWS_MS],
   [3, NEWS_MS],
 ] as const) {
   test(`if all of ${nodes} pods are deleted, all leave before SIGTERM`, () => {

@@ -1,14 +1,14 @@
-/** Each condition of the stop turn. `test/simulation/stop-turn.test.ts` has whole stops. */
+/** Each condition of the stop gate. `test/simulation/stop-gate.test.ts` has whole stops. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { DiscoverySnapshot } from '../../src/discovery/index.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import type { Member } from '../../src/membership/index.ts'
-import { StopTurn } from '../../src/node/stop-turn.ts'
+import { StopGate } from '../../src/node/stop-gate.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { snapshotOf } from './pods.ts'
 
-const test = suite('stop turn')
+const test = suite('stop gate')
 
 /** The grace period of 100 s, less the time for the stop and a margin of 5 s. */
 const LONGEST_MS = 65_000
@@ -20,8 +20,8 @@ interface Changes extends Partial<Omit<DiscoverySnapshot, 'revision'>> {
 }
 
 /**
- * The turn of pod 1. In `pods`, a word may also say what gossip knows: the member is `leaving`,
- * `dead` or `unknown`, or it is that of an `earlier` pod.
+ * The stop gate of pod 1. In `pods`, a word may also say what gossip knows: the member is
+ * `leaving`, `dead` or `unknown`, or it is that of an `earlier` pod.
  */
 function scene(pods: string, { holdsSlots = true, ...changes }: Changes = {}) {
   const clock = new FakeClock()
@@ -36,7 +36,7 @@ function scene(pods: string, { holdsSlots = true, ...changes }: Changes = {}) {
   const note = (level: string) => (fields: { pods?: string[] }) => void log.push(`${level} ${fields.pods}`)
   /** The times at which the member has begun to leave, since the first list of pods. */
   const leftMs: number[] = []
-  const turn = new StopTurn(
+  const gate = new StopGate(
     { podUid: '1', stopTimeoutMs: 30_000 },
     {
       clock,
@@ -50,10 +50,10 @@ function scene(pods: string, { holdsSlots = true, ...changes }: Changes = {}) {
     words = next.split(' ')
     const snapshot = { ...snapshotOf(next), ...changes } as DiscoverySnapshot
     const candidates = snapshot.candidates.map((pod) => (graceMs === undefined ? pod : { ...pod, graceMs }))
-    turn.discovered({ ...snapshot, candidates })
+    gate.discovered({ ...snapshot, candidates })
   }
   report(pods)
-  return { clock, turn, log, leftMs, report }
+  return { clock, gate, log, leftMs, report }
 }
 
 const TWO = { wanted: ['0', '1'] }
@@ -95,21 +95,21 @@ for (const [rule, pods, expectedMs, changes] of [
 
 test('a pod that is not deleted never leaves, and a signal stops it at once', () => {
   for (const pods of ['deleted ready ready', 'deleted none ready']) {
-    const { clock, turn, leftMs, log } = scene(pods)
-    turn.afterWait(() => log.push('stop'))
+    const { clock, gate, leftMs, log } = scene(pods)
+    gate.afterWait(() => log.push('stop'))
     clock.advance(200_000)
     assert.equal([leftMs, log], [[], ['stop']])
   }
 })
 
 test('the wait ends once, within 100 ms after the last pod is back, and each change is logged', () => {
-  const { clock, turn, leftMs, log, report } = scene('none deleted running')
-  turn.afterWait(() => log.push(`stop after ${leftMs}`))
+  const { clock, gate, leftMs, log, report } = scene('none deleted running')
+  gate.afterWait(() => log.push(`stop after ${leftMs}`))
   for (const pods of ['ready deleted running', 'ready deleted running', 'ready deleted ready', 'none deleted ready']) {
     clock.advance(1100)
     report(pods)
   }
-  turn.afterWait(() => log.push('stop'))
+  gate.afterWait(() => log.push('stop'))
   clock.advance(200_000)
   assert.equal([leftMs, log], [[3400], ['info 0,2', 'info 2', 'stop after 3400', 'stop']])
 })
@@ -132,13 +132,13 @@ test('a second deletion shortens the wait, which still counts from the first', (
 test('the wait ends if the pod is removed by force, and never after close', () => {
   const [forced, closed] = [scene('none deleted ready'), scene('none deleted ready')]
   forced.report('none none ready')
-  closed.turn.close()
+  closed.gate.close()
   for (const { clock } of [forced, closed]) clock.advance(200_000)
   assert.equal([forced.leftMs, closed.leftMs], [[100], []])
 })
 
 test('only deleted pods that keep their slots for another pod are listed as waiting', () => {
-  const waiting = (pods: string, changes?: Changes) => scene(pods, changes).turn.waitingPods()
+  const waiting = (pods: string, changes?: Changes) => scene(pods, changes).gate.waitingPods()
   assert.equal(waiting('deleted ready deleted'), [{ name: '2', waitsFor: ['0'] }])
   assert.equal(waiting('none ready deleted,leaving'), [])
   assert.equal(waiting('none ready deleted', TWO), [])

@@ -1,5 +1,5 @@
 /**
- * Stop turn: makes deleted pods leave the cluster one at a time.
+ * Stop gate: makes deleted pods leave the cluster one at a time.
  *
  * A StatefulSet with `podManagementPolicy: Parallel` deletes its last pod as soon as it has a new
  * revision, even if another pod is away. If both left, the remaining pods might have no memory for
@@ -12,22 +12,22 @@
  * and no update is replacing its pod.
  *
  * Members exchange no messages for this. Each one decides from the list of pods and from gossip.
- * `node.ts` begins to leave when the turn has come.
+ * `node.ts` begins to leave when the gate opens.
  */
 import type { Candidate, DiscoverySnapshot } from '../discovery/index.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Member, Swim } from '../membership/index.ts'
 import { isLive } from '../model/member-state.ts'
-import { KILL_MARGIN_MS, TURN_CHECK_MS, TURN_NOTICE_MS } from './options.ts'
+import { KILL_MARGIN_MS, STOP_CHECK_MS, STOP_NOTICE_MS } from './options.ts'
 
-export interface StopTurnOptions {
+export interface StopGateOptions {
   readonly podUid: string
-  /** The time that a stop may take once its turn has come. */
+  /** The time that a stop may take once the gate has opened. */
   readonly stopTimeoutMs: number
 }
 
-export interface StopTurnParts {
+export interface StopGateParts {
   readonly clock: Clock
   readonly logger: Logger
   readonly membership: Pick<Swim, 'self' | 'member'>
@@ -43,9 +43,9 @@ export interface WaitingPod {
   readonly waitsFor: readonly string[]
 }
 
-export class StopTurn {
-  readonly #options: StopTurnOptions
-  readonly #parts: StopTurnParts
+export class StopGate {
+  readonly #options: StopGateOptions
+  readonly #parts: StopGateParts
   #snapshot: DiscoverySnapshot = { candidates: [], wanted: [], isLoaded: false }
   /** When discovery first reported the deletion of this pod, in monotonic ms. */
   #deletedMs: number | null = null
@@ -54,7 +54,7 @@ export class StopTurn {
   readonly #callbacks: (() => void)[] = []
   #loggedPods = ''
 
-  constructor(options: StopTurnOptions, parts: StopTurnParts) {
+  constructor(options: StopGateOptions, parts: StopGateParts) {
     this.#options = options
     this.#parts = parts
   }
@@ -91,12 +91,12 @@ export class StopTurn {
     const leftMs = (own?.graceMs ?? 0) - this.#options.stopTimeoutMs - KILL_MARGIN_MS - waitedMs
     const mayWait = own !== undefined && this.#isWanted(own) && this.#stays(own) && holdsSlots()
     const pods = mayWait ? this.#podsAhead(own) : []
-    const isUndecided = mayWait && waitedMs < TURN_NOTICE_MS && this.#mayLackNews(own)
+    const isUndecided = mayWait && waitedMs < STOP_NOTICE_MS && this.#mayLackNews(own)
     if (leftMs > 0 && (pods.length > 0 || isUndecided)) {
       if (pods.length > 0 && pods.join() !== this.#loggedPods)
         logger.info({ pods, leftMs: Math.round(leftMs) }, 'deleted: serving until other pods are back')
       this.#loggedPods = pods.join()
-      this.#timer = clock.after(Math.min(TURN_CHECK_MS, leftMs), () => this.#check(deletedMs))
+      this.#timer = clock.after(Math.min(STOP_CHECK_MS, leftMs), () => this.#check(deletedMs))
       return
     }
     if (pods.length > 0) logger.warn({ pods }, 'the grace period is ending: stopping although other pods are down')
