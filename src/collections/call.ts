@@ -9,10 +9,10 @@
  */
 
 import { ByteWriter } from '../lib/bytes.ts'
+import { budget, Cost } from '../model/command-budget.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import { type CollectionKind, ValueKind } from '../model/item.ts'
 import { EventCode } from '../model/key-event.ts'
-import { Cost, work } from '../model/work.ts'
 import { Collection } from './collection.ts'
 import { StringReader, stringEnd, writeNull, writeString } from './item-encoding.ts'
 
@@ -102,10 +102,10 @@ export class Call {
       })
   }
 
-  /** Reserves the work budget for a reply with `count` items. */
+  /** Reserves the command budget for a reply with `count` items. */
   reserveReply(count: number, hasValues: boolean): void {
     const valueSteps = this.collection.kind === ValueKind.SortedSet ? Cost.number : Cost.reply
-    work.reserve(count * (Cost.reply + (hasValues ? valueSteps : 0)))
+    budget.reserve(count * (Cost.reply + (hasValues ? valueSteps : 0)))
   }
 
   addNull(): void {

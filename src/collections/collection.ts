@@ -21,10 +21,10 @@
  * Unused bytes reach replicas and disks too, so they never hold other memory of the process.
  */
 import { copyBytes, NO_BYTES } from '../lib/bytes.ts'
+import { budget } from '../model/command-budget.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import { type CollectionKind, ValueKind } from '../model/item.ts'
 import { OWN_BUFFER_BYTES, RECORD_SPACE_BYTES } from '../model/own-buffer.ts'
-import { work } from '../model/work.ts'
 import { putUint32, uint32At } from './item-encoding.ts'
 import { ENTRY_BYTES, HEADER_BYTES, LEAF_BYTES, Leaves } from './leaves.ts'
 import { indexBytesFor, indexElements } from './score-index.ts'
@@ -66,7 +66,7 @@ const SIZE = { least: 1.04, shrunk: 1.1, grown: 1.2, most: 1.28 } as const
 const SLACK = { itemBytes: 8, share: 1 / 4 } as const
 
 /**
- * A write of up to this many items is always completed. Higher: it can exceed the work budget by
+ * A write of up to this many items is always completed. Higher: it can exceed the command budget by
  * more. Lower: more writes pay for a copy of the value.
  */
 export const LONG_WRITE_ITEMS = 10_000
@@ -244,25 +244,25 @@ export class Collection extends Leaves {
   edit(items: number, bytes: number): void {
     if (this.#isEdited) return
     this.#isEdited = true
-    if (!this.#isLongWrite) work.commit()
+    if (!this.#isLongWrite) budget.commit()
     if (!this.isLarge) {
       if (!this.hasSpace(items, bytes)) this.#enlarge(items, Math.max(0, bytes))
       else if (!this.#isCopied) this.#moveToCopy(this.#copy, MAX_KEPT_BYTES)
     } else if (!this.hasSpace(items, bytes)) this.#grow(items, this.#withIndex(items, bytes))
-    if (!this.#isLongWrite || this.#isCopied || !work.mayRefuse) return
-    this.#backup = work.allocate(this.end - this.start)
+    if (!this.#isLongWrite || this.#isCopied || !budget.mayRefuse) return
+    this.#backup = budget.allocate(this.end - this.start)
     this.buffer.copy(this.#backup, 0, this.start, this.end)
   }
 
   /**
    * Announces, before `edit`, that the command handles this many items one by one. With many, the
-   * work budget may end it after its first changes. `edit` then saves the value for `undo`.
+   * command budget may end it after its first changes. `edit` then saves the value for `undo`.
    */
   expectItems(count: number): void {
     this.#isLongWrite ||= count > LONG_WRITE_ITEMS
   }
 
-  /** Restores the stored value after the work budget has ended a command. */
+  /** Restores the stored value after the command budget has ended a command. */
   undo(): void {
     this.#backup?.copy(this.buffer, this.start)
   }

@@ -3,9 +3,9 @@
 import { flags } from '../lib/codes.ts'
 import { tryGlob } from '../lib/glob.ts'
 import { randomBelow, SeededRandom, shuffle } from '../lib/random.ts'
+import { budget, Cost } from '../model/command-budget.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import { ValueKind } from '../model/item.ts'
-import { Cost, work } from '../model/work.ts'
 import { type Call, MAX_RESULT_BYTES } from './call.ts'
 import { stringEnd } from './item-encoding.ts'
 import { scanElements } from './score-index.ts'
@@ -96,7 +96,7 @@ export function scanItems(call: Call): ErrorCode | null {
   const visit = ({ at, itemBytes, keyStart, keyEnd }: Sequence): void => {
     if (error !== null) return
     const extraSteps = MATCH_STEPS_PER_BYTE * (keyEnd - keyStart)
-    work.spend(Cost.visit + (pattern === null ? 0 : extraSteps * Cost.byte))
+    budget.spend(Cost.visit + (pattern === null ? 0 : extraSteps * Cost.byte))
     const matches = pattern === null || tryGlob(pattern, buffer, keyStart, keyEnd, false, extraSteps)
     if (matches === null) error = 'PATTERN_TOO_COSTLY'
     if (!matches) return
@@ -126,21 +126,21 @@ export function randomItems(call: Call): ErrorCode | null {
   if (length === 0) return null
   const chosen = count < 0 ? -count : Math.min(count, length)
   call.reserveReply(chosen, (parts & ItemPart.Values) !== 0)
-  work.spend(chosen * 2 * Cost.probe)
+  budget.spend(chosen * 2 * Cost.probe)
   // The array first has the indexes of the items in ascending order, and then their positions.
-  const positions = work.integers(chosen)
+  const positions = budget.integers(chosen)
   if (count < 0 || chosen === 1) drawAny(random, length, positions)
   else drawDistinct(random, length, positions)
   items.first()
   for (let i = 0, index = 0; i < chosen; i++) {
-    work.spend(Cost.probe)
+    budget.spend(Cost.probe)
     items.advance((positions[i] as number) - index)
     index = positions[i] as number
     positions[i] = items.at
   }
-  work.spend(chosen * 2 * Cost.probe)
+  budget.spend(chosen * 2 * Cost.probe)
   for (const at of shuffle(random, positions)) {
-    work.spend(Cost.probe)
+    budget.spend(Cost.probe)
     const keyEnd = stringEnd(buffer, at)
     results.raw(buffer, at, (parts & ItemPart.Values) === 0 ? keyEnd : stringEnd(buffer, keyEnd))
     if (results.length > MAX_RESULT_BYTES) return 'MESSAGE_TOO_LARGE'
@@ -162,7 +162,7 @@ function drawAny(random: SeededRandom, end: number, drawn: Uint32Array): void {
 function drawDistinct(random: SeededRandom, end: number, drawn: Uint32Array): void {
   const count = drawn.length
   if (count > end * FEW_SHARE) {
-    work.spend(end * 3 * Cost.visit + count * Cost.probe)
+    budget.spend(end * 3 * Cost.visit + count * Cost.probe)
     for (let next = 0, i = 0; i < count; next++) if (randomBelow(random, end - next) < count - i) drawn[i++] = next
     return
   }

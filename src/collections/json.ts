@@ -11,10 +11,10 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { ByteWriter } from '../lib/bytes.ts'
+import { budget, Cost, TOO_COSTLY } from '../model/command-budget.ts'
 import { type Entry, isCollection, ValueKind } from '../model/entry.ts'
 import type { CacheError } from '../model/errors.ts'
 import { formatStreamId } from '../model/stream-id.ts'
-import { Cost, TOO_COSTLY, work } from '../model/work.ts'
 import { Collection } from './collection.ts'
 import { StringReader } from './item-encoding.ts'
 import { Stream } from './streams/stream.ts'
@@ -35,7 +35,7 @@ const collection = new Collection()
 
 /**
  * Replaces a collection in `entry` by its JSON form. Has no effect on other values. Returns an
- * error if that exceeds the work budget. O(n).
+ * error if that exceeds the command budget. O(n).
  */
 export function showAsJson(entry: Entry): CacheError | null {
   const { kind, value, valueStart, valueEnd } = entry
@@ -43,11 +43,11 @@ export function showAsJson(entry: Entry): CacheError | null {
   const out = new ByteWriter(Math.ceil((valueEnd - valueStart) * TEXT_PER_STORED_BYTE))
   collection.open(value, valueStart, valueEnd)
   const convert = (): void => {
-    work.reserve((valueEnd - valueStart) * Cost.sentByte)
+    budget.reserve((valueEnd - valueStart) * Cost.sentByte)
     if (kind === ValueKind.Stream) writeEntries(out)
     else writeItems(out)
   }
-  if (work.attempt(convert) === TOO_COSTLY) {
+  if (budget.attempt(convert) === TOO_COSTLY) {
     out.recycle()
     return TOO_COSTLY
   }
@@ -87,11 +87,11 @@ function writeEntries(out: ByteWriter): void {
 
 function writeText(out: ByteWriter, buffer: Buffer, start: number, end: number, isName: boolean = false): void {
   if (isPlain(buffer, start, end)) {
-    work.spend(Cost.probe + (end - start) * Cost.byte)
+    budget.spend(Cost.probe + (end - start) * Cost.byte)
     out.u8(QUOTE).raw(buffer, start, end).u8(QUOTE)
     return
   }
-  work.spend(Cost.record)
+  budget.spend(Cost.record)
   let bytes = buffer.subarray(start, end)
   const isValid = isUtf8(bytes)
   if (isName && !isValid) bytes = Buffer.from(bytes.toString())
@@ -116,7 +116,7 @@ function isPlain(buffer: Buffer, start: number, end: number): boolean {
 
 function write(out: ByteWriter, latin1: string): void {
   if (out.length > MAX_JSON_BYTES) throw TOO_COSTLY
-  work.spend(latin1.length * Cost.byte)
+  budget.spend(latin1.length * Cost.byte)
   const at = out.claim(latin1.length)
   if (latin1.length === 1) out.buffer[at] = latin1.charCodeAt(0)
   else out.buffer.write(latin1, at, 'latin1')

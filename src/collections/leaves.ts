@@ -15,7 +15,7 @@
  */
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../lib/bytes.ts'
-import { Cost, work } from '../model/work.ts'
+import { budget, Cost } from '../model/command-budget.ts'
 import { putUint32, uint32At } from './item-encoding.ts'
 import type { UndoLog } from './undo-log.ts'
 
@@ -187,7 +187,7 @@ export class Leaves {
     const { buffer, start, leaves } = this
     const unusedBytes = this.end - start - this.packedBytes - gapBytes
     assert(unusedBytes >= 0, 'a command adds no more to a collection than it has announced')
-    work.spend(this.content * Cost.copiedByte)
+    budget.spend(this.content * Cost.copiedByte)
     let keptBytes = unusedBytes >>> 1
     this.undoLog?.save(buffer, start, this.end)
     buffer.fill(0, start + FREE_LISTS_AT, start + HEADER_BYTES)

@@ -3,9 +3,9 @@
  * decimal integers, and negative positions count from the end: -1 is the last element.
  */
 import { type CodeOf, codes, tableOf } from '../lib/codes.ts'
+import { budget, Cost } from '../model/command-budget.ts'
 import { ValueKind } from '../model/item.ts'
 import { EventCode } from '../model/key-event.ts'
-import { Cost, work } from '../model/work.ts'
 import { type Call, type CollectionCommand, readRow, STRING_FRAME_BYTES, writeRow } from './call.ts'
 import { stringBytes, writeDecimal } from './item-encoding.ts'
 import { LEAF_BYTES } from './leaves.ts'
@@ -236,7 +236,7 @@ function positions(call: Call): null {
   let left = args.integer() || length
   search(call, matches, occurrence < 0, Math.min(length, args.integer() || length), (index) => {
     if (skipped-- > 0) return true
-    work.reserve(Cost.reply)
+    budget.reserve(Cost.reply)
     writeDecimal(results, index)
     return --left > 0
   })

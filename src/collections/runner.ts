@@ -5,6 +5,7 @@
  */
 
 import { MalformedError, NO_BYTES } from '../lib/bytes.ts'
+import { budget, Cost, TOO_COSTLY } from '../model/command-budget.ts'
 import type { Delta } from '../model/delta.ts'
 import { type Entry, isCollection, ValueKind } from '../model/entry.ts'
 import type { ErrorCode } from '../model/errors.ts'
@@ -12,7 +13,6 @@ import { EventCode } from '../model/key-event.ts'
 import { giveAway } from '../model/own-buffer.ts'
 import { isPatch, isValidPatch, patchedLength } from '../model/patch.ts'
 import { compareVersions } from '../model/version.ts'
-import { Cost, TOO_COSTLY, work } from '../model/work.ts'
 import { Call, type CollectionCommand } from './call.ts'
 import { LONG_WRITE_ITEMS, NoSpaceError } from './collection.ts'
 import { HASH_COMMANDS, type HashCommand } from './hashes.ts'
@@ -61,17 +61,17 @@ export class CommandRunner extends Call {
     this.changed = false
     this.event = row.event ?? EventCode.PlainSet
     this.effect = null
-    work.begin()
-    if (this.isRepeated) work.commit()
+    budget.begin()
+    if (this.isRepeated) budget.commit()
     try {
       if (end - start > LONG_WRITE_ITEMS) {
         const count = this.args.count()
-        work.reserve(count * Cost.argument)
+        budget.reserve(count * Cost.argument)
         this.collection.expectItems(count)
       }
       const error = row.run(this)
       if (this.changed) {
-        work.commit()
+        budget.commit()
         this.collection.finish()
       }
       if (found !== null && this.collection.hasOwnBuffer) giveAway(this.collection.buffer)
@@ -84,7 +84,7 @@ export class CommandRunner extends Call {
       this.changed = false
       return TOO_COSTLY.code
     } finally {
-      work.end()
+      budget.end()
     }
   }
 

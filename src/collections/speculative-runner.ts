@@ -4,10 +4,10 @@
  * the collection.
  */
 import { NO_BYTES } from '../lib/bytes.ts'
+import { budget } from '../model/command-budget.ts'
 import { Entry } from '../model/entry.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import type { EventCode } from '../model/key-event.ts'
-import { work } from '../model/work.ts'
 import { MAX_COLLECTION_BYTES } from './collection.ts'
 import { HashCommand } from './hashes.ts'
 import { stringEnd } from './item-encoding.ts'
@@ -53,9 +53,9 @@ export class SpeculativeRunner extends CommandRunner {
     let resultBytes = 0
     this.#current.setValue(found.value, found.valueStart, found.valueEnd).kind = found.kind
     try {
-      work.run(() => {
+      budget.run(() => {
         // These commands have succeeded before, and must not be refused now.
-        work.commit()
+        budget.commit()
         for (const command of earlier) this.#try(command, undoLog, Number.POSITIVE_INFINITY)
       })
       for (const command of commands) {

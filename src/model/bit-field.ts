@@ -7,7 +7,7 @@
  */
 
 import { type CodeOf, codes } from '../lib/codes.ts'
-import { Cost, work } from './work.ts'
+import { budget, Cost } from './command-budget.ts'
 
 export const FieldAction = codes('FieldAction', {
   Read: 0,
@@ -83,12 +83,12 @@ interface FieldResults {
 /** Executes the encoded BITFIELD accesses in order, without changing `bytes`. */
 export function accessFields(encoded: Buffer, bytes: Buffer): FieldResults {
   const changes = new Map<number, number>()
-  work.reserve((encoded.length / ENCODED_BYTES) * 8 * Cost.argument)
+  budget.reserve((encoded.length / ENCODED_BYTES) * 8 * Cost.argument)
   let results = ''
   let { length } = bytes
   for (let at = 0; at + ENCODED_BYTES <= encoded.length; at += ENCODED_BYTES) {
     const { action, signed, width, offset, value, overflow } = accessAt(encoded, at)
-    work.spend(4 * Cost.number)
+    budget.spend(4 * Cost.number)
     const cut = signed ? BigInt.asIntN : BigInt.asUintN
     const old = cut(width, readBits(bytes, changes, offset, width))
     if (action === FieldAction.Read) {
@@ -106,7 +106,7 @@ export function accessFields(encoded: Buffer, bytes: Buffer): FieldResults {
     const stored = fits || overflow === Overflow.Wrap ? cut(width, wanted) : limitOf(signed, width, wanted > 0n)
     results += `${action === FieldAction.Add ? stored : old},`
     if (stored === old) continue
-    work.reserve((width / 8) * Cost.change)
+    budget.reserve((width / 8) * Cost.change)
     writeBits(bytes, changes, offset, width, BigInt.asUintN(width, stored))
   }
   return { results, changes, length }

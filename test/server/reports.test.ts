@@ -7,7 +7,7 @@ import { mock } from 'node:test'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { garbage } from '../../src/lib/garbage.ts'
-import { TOO_COSTLY } from '../../src/model/work.ts'
+import { TOO_COSTLY } from '../../src/model/command-budget.ts'
 import type { Overview } from '../../src/observability/overview/overview-types.ts'
 import type { TopReport } from '../../src/observability/top/top-report.ts'
 import { podObject, statefulSetObject } from '../discovery/fake-api-server.ts'
@@ -27,7 +27,7 @@ function totals({ figures, samples }: Overview, names: readonly string[]): numbe
   return names.map((name) => own.reduce((sum, one) => sum + Math.round(5 * (one[1 + figures.indexOf(name)] ?? 0)), 0))
 }
 
-test('the work budget of a command is measured in CPU time', async () => {
+test('the command budget is measured in CPU time', async () => {
   await using servers = new Servers()
   const member = await servers.ready()
   await member.ask(`RPUSH list${' 2 1'.repeat(30_000)}`)

@@ -52,7 +52,7 @@ export const NOT_QUICK = [
   'test/collections/refused.test.ts',
   'test/collections/sizes.test.ts',
   'test/commands/execute/long-command.test.ts',
-  'test/commands/work-budget.test.ts',
+  'test/commands/command-budget.test.ts',
   'test/discovery/dns-node.test.ts',
   'test/formats/directories.test.ts',
   'test/launcher/launch.test.ts',

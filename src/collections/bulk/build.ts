@@ -5,10 +5,10 @@
 import { copyBytes, MalformedError } from '../../lib/bytes.ts'
 import { garbage } from '../../lib/garbage.ts'
 import { hashOf } from '../../lib/hash.ts'
+import { budget, Cost } from '../../model/command-budget.ts'
 import { CacheError, ERRORS } from '../../model/errors.ts'
 import { type CollectionKind, ValueKind } from '../../model/item.ts'
 import { giveAway } from '../../model/own-buffer.ts'
-import { Cost, work } from '../../model/work.ts'
 import { Collection, MAX_COLLECTION_BYTES } from '../collection.ts'
 import { contentStart, doubleAt, StringReader, stringEnd } from '../item-encoding.ts'
 import { LEAF_BYTES } from '../leaves.ts'
@@ -37,7 +37,7 @@ const collection = new Collection()
 
 /**
  * Builds a collection. Except for a list, the items may be in any order, and their keys must
- * differ. Throws `CacheError` if the collection is too large, or exceeds the work budget, and
+ * differ. Throws `CacheError` if the collection is too large, or exceeds the command budget, and
  * `MalformedError` if a value is missing.
  */
 export function buildCollection(kind: CollectionKind, encoded: Buffer): BuiltCollection {
@@ -47,7 +47,7 @@ export function buildCollection(kind: CollectionKind, encoded: Buffer): BuiltCol
   if (!Number.isInteger(count)) throw new MalformedError('the last item has no value')
   const isScored = kind === ValueKind.SortedSet
   const order = isScored || kind === ValueKind.Stream ? sortedPositions(encoded, isScored) : null
-  work.reserve(encoded.length * Cost.sentByte)
+  budget.reserve(encoded.length * Cost.sentByte)
   let index: Buffer | null = null
   try {
     if (collection.hasSpace(count, encoded.length)) {
@@ -101,7 +101,7 @@ function checkSize(bytes: number): void {
 /** Returns the items of the score index of a sorted set. */
 function indexOf(encoded: Buffer, count: number): Buffer {
   if (!hasLongElement(encoded)) return encoded
-  work.spend(count * Cost.probe + encoded.length * Cost.byte)
+  budget.spend(count * Cost.probe + encoded.length * Cost.byte)
   const index = new ItemBuffer(indexBytesFor(count, encoded.length))
   for (let at = 0; at < encoded.length; ) {
     const keyEnd = stringEnd(encoded, at)
@@ -120,7 +120,7 @@ function appendInOrder(sequence: Sequence, encoded: Buffer, order: Uint32Array |
   for (let i = 0, to = used; order !== null && i < order.length; i++) {
     const at = order[i] as number
     const end = sequence.itemEnd(encoded, at)
-    work.spend(Cost.probe)
+    budget.spend(Cost.probe)
     copyBytes(encoded, at, end, buffer, to)
     to += end - at
   }
@@ -131,7 +131,7 @@ function appendInOrder(sequence: Sequence, encoded: Buffer, order: Uint32Array |
       if (count > 0 && next - start > LEAF_BYTES) break
       end = next
     }
-    work.spend(count * Cost.visit)
+    budget.spend(count * Cost.visit)
     sequence.appendLeaf(buffer, start, end, count, 0, LEAF_BYTES)
   }
 }
@@ -145,9 +145,9 @@ function appendByHash(sequence: Sequence, encoded: Buffer, count: number, lowest
   const wanted = Math.max(2, Math.min(encoded.length / BUCKET_BYTES, 16 * count))
   const shift = bits - Math.min(bits, MAX_BUCKET_BITS, Math.ceil(Math.log2(wanted)))
   const buckets = 2 ** (bits - shift)
-  const counts = work.integers(buckets)
-  const ends = work.integers(buckets)
-  const bucketOfItem = work.integers(count)
+  const counts = budget.integers(buckets)
+  const ends = budget.integers(buckets)
+  const bucketOfItem = budget.integers(count)
   for (let i = 0, at = 0, end = 0; i < count; i++, at = end) {
     const bucket = (hashAt(encoded, at) >>> shift) & (buckets - 1)
     bucketOfItem[i] = bucket
@@ -161,30 +161,30 @@ function appendByHash(sequence: Sequence, encoded: Buffer, count: number, lowest
     ends[bucket] = start
     start += bytes
   }
-  work.spend(count * Cost.probe + encoded.length * Cost.copiedByte)
+  budget.spend(count * Cost.probe + encoded.length * Cost.copiedByte)
   for (let i = 0, at = 0, end = 0; i < count; i++, at = end) {
     const bucket = bucketOfItem[i] as number
     end = sequence.itemEnd(encoded, at)
     copyBytes(encoded, at, end, buffer, ends[bucket] as number)
     ends[bucket] = (ends[bucket] as number) + end - at
   }
-  work.free(bucketOfItem)
+  budget.free(bucketOfItem)
   for (let bucket = 0; bucket < buckets; bucket++) {
     const start = collection.used
     const end = ends[bucket] as number
     const items = counts[bucket] as number
     const hash = lowest + ((bucket << shift) >>> 0)
     if (items > 1 && end - start > LEAF_BYTES && shift > 0) {
-      const copy = work.allocate(end - start)
+      const copy = budget.allocate(end - start)
       buffer.copy(copy, 0, start, end)
       appendByHash(sequence, copy, items, hash, shift)
-      work.free(copy)
+      budget.free(copy)
     } else if (items > 0) sequence.appendLeaf(buffer, start, end, items, sequence.leaves === 0 ? 0 : hash, LEAF_BYTES)
   }
 }
 
 function hashAt(encoded: Buffer, at: number): number {
   const end = stringEnd(encoded, at)
-  work.spend(Cost.visit + (end - at) * Cost.byte)
+  budget.spend(Cost.visit + (end - at) * Cost.byte)
   return hashOf(encoded, contentStart(encoded, at), end)
 }

@@ -1,11 +1,12 @@
 /**
  * Unions, intersections and differences of sets and sorted sets. The elements of a set have the
  * score 1. The results are those of Redis, also for infinite scores. They are encoded items in no
- * particular order, and valid until the command ends. All functions spend the work budget.
+ * particular order, and valid until the command ends. All functions spend the command budget.
  */
+
+import { budget, Cost } from '../../model/command-budget.ts'
 import type { Entry } from '../../model/entry.ts'
 import { ValueKind } from '../../model/item.ts'
-import { Cost, work } from '../../model/work.ts'
 import { Collection, MAX_COLLECTION_BYTES } from '../collection.ts'
 import { doubleAt, stringEnd } from '../item-encoding.ts'
 import { findElement } from '../score-index.ts'
@@ -46,7 +47,7 @@ export class ElementSource {
   visit(visitor: Visitor): void {
     const { buffer, items } = this.#collection
     for (let more = items.first(); more; more = items.next()) {
-      work.spend(3 * Cost.visit)
+      budget.spend(3 * Cost.visit)
       if (!visitor(buffer, items.keyStart, items.keyEnd, this.#scoreAt(items))) return
     }
   }

@@ -1,11 +1,11 @@
 /**
  * Item buffer: the items that a command computes, encoded as in a collection. Its memory belongs to
- * the work budget, so it is outside the heap, and valid until the command ends.
+ * the command budget, so it is outside the heap, and valid until the command ends.
  */
 import { crc32 } from 'node:zlib'
 import { copyBytes, NO_BYTES } from '../../lib/bytes.ts'
 import { hashOf } from '../../lib/hash.ts'
-import { Cost, work } from '../../model/work.ts'
+import { budget, Cost } from '../../model/command-budget.ts'
 import { NULL_MARK, putString, StringReader, stringBytes, stringEnd } from '../item-encoding.ts'
 import { endsWithKey } from '../sequence.ts'
 
@@ -61,11 +61,11 @@ export class ItemBuffer {
     const { buffer, end } = this
     this.end += bytes
     if (this.end <= buffer.length) return end
-    this.buffer = work.allocate(
+    this.buffer = budget.allocate(
       this.end <= this.#expectedBytes ? this.#expectedBytes : 2 ** (32 - Math.clz32(this.end - 1)),
     )
     copyBytes(buffer, 0, end, this.buffer, 0)
-    work.free(buffer)
+    budget.free(buffer)
     return end
   }
 }
@@ -87,7 +87,7 @@ export class KeyTable {
   constructor(items: Pick<ItemBuffer, 'buffer'>, maxKeys: number) {
     const bits = Math.ceil(Math.log2(SLOTS_PER_KEY * maxKeys + 2))
     this.#items = items
-    this.#slots = work.integers(2 ** bits)
+    this.#slots = budget.integers(2 ** bits)
     this.#shift = 32 - bits
   }
 
@@ -100,7 +100,7 @@ export class KeyTable {
     const { buffer } = this.#items
     const hash = end - start > LONG_KEY_BYTES ? hashOfLong(key, start, end) : hashOf(key, start, end)
     for (let slot = hash >>> this.#shift, probes = 1; ; probes++) {
-      work.spend(Cost.probe + (end - start) * Cost.byte)
+      budget.spend(Cost.probe + (end - start) * Cost.byte)
       const found = (slots[slot] as number) - 1
       if (found < 0) {
         slots[slot] = at + 1
@@ -113,7 +113,7 @@ export class KeyTable {
   }
 
   free(): void {
-    work.free(this.#slots)
+    budget.free(this.#slots)
   }
 }
 

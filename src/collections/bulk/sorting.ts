@@ -6,7 +6,7 @@
  * differ become their new numbers, and the run is sorted again. So comparisons never read the
  * items, which would be a cache miss each time.
  */
-import { Cost, work } from '../../model/work.ts'
+import { budget, Cost } from '../../model/command-budget.ts'
 import { contentStart, doubleAt, StringReader, stringEnd } from '../item-encoding.ts'
 
 /** Up to this many items are sorted by insertion. */
@@ -52,9 +52,9 @@ export function sortItems(buffer: Buffer, positions: Uint32Array, numbers: Float
  */
 export function sortedPositions(items: Buffer, isScored: boolean): Uint32Array {
   const count = new StringReader(items).count() / 2
-  work.spend(count * 3 * Cost.visit)
-  const positions = work.integers(count)
-  const numbers = work.doubles(count)
+  budget.spend(count * 3 * Cost.visit)
+  const positions = budget.integers(count)
+  const numbers = budget.doubles(count)
   for (let i = 0, at = 0; i < count; i++) {
     const keyEnd = stringEnd(items, at)
     positions[i] = at
@@ -62,13 +62,13 @@ export function sortedPositions(items: Buffer, isScored: boolean): Uint32Array {
     at = stringEnd(items, keyEnd)
   }
   sortItems(items, positions, numbers)
-  work.free(numbers)
+  budget.free(numbers)
   return positions
 }
 
 /** Returns the length of the prefix that some strings share. It has at least `known` bytes. */
 function commonBytes(buffer: Buffer, positions: Uint32Array, from: number, to: number, known: number): number {
-  work.spend((to - from) * 2 * Cost.probe)
+  budget.spend((to - from) * 2 * Cost.probe)
   const first = contentStart(buffer, positions[from] as number)
   let common = stringEnd(buffer, positions[from] as number) - first
   for (let i = from + 1; i < to && common > known; i++) {
@@ -77,7 +77,7 @@ function commonBytes(buffer: Buffer, positions: Uint32Array, from: number, to: n
     common = known
     while (common + BLOCK_BYTES <= most && areBlocksEqual(buffer, first + common, start + common)) common += BLOCK_BYTES
     while (common < most && buffer[first + common] === buffer[start + common]) common++
-    work.spend((common - known) * Cost.byte)
+    budget.spend((common - known) * Cost.byte)
   }
   return common
 }
@@ -108,8 +108,8 @@ class MergeSort {
   constructor(positions: Uint32Array, numbers: Float64Array) {
     this.#positions = positions
     this.#numbers = numbers
-    this.#leftPositions = work.integers(positions.length >>> 1)
-    this.#leftNumbers = work.doubles(positions.length >>> 1)
+    this.#leftPositions = budget.integers(positions.length >>> 1)
+    this.#leftNumbers = budget.doubles(positions.length >>> 1)
   }
 
   sort(from: number, to: number): void {
@@ -124,14 +124,14 @@ class MergeSort {
   }
 
   free(): void {
-    work.free(this.#leftPositions)
-    work.free(this.#leftNumbers)
+    budget.free(this.#leftPositions)
+    budget.free(this.#leftNumbers)
   }
 
   #insert(from: number, to: number): void {
     const positions = this.#positions
     const numbers = this.#numbers
-    work.spend((to - from) * Cost.visit)
+    budget.spend((to - from) * Cost.visit)
     for (let i = from + 1; i < to; i++) {
       const position = positions[i] as number
       const number = numbers[i] as number
@@ -151,7 +151,7 @@ class MergeSort {
     const leftPositions = this.#leftPositions
     const leftNumbers = this.#leftNumbers
     const count = middle - from
-    work.spend((to - from) * Cost.visit)
+    budget.spend((to - from) * Cost.visit)
     for (let i = 0; i < count; i++) {
       leftPositions[i] = positions[from + i] as number
       leftNumbers[i] = numbers[from + i] as number

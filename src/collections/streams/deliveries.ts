@@ -3,9 +3,10 @@
  * are collected first and applied together, because the command must change nothing if there is no
  * memory for its changes, or if its reply would be too long.
  */
+
+import { budget, Cost } from '../../model/command-budget.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { EventCode } from '../../model/key-event.ts'
-import { Cost, work } from '../../model/work.ts'
 import { type Call, MAX_RESULT_BYTES, STRING_FRAME_BYTES } from '../call.ts'
 import { NoSpaceError } from '../collection.ts'
 import { StringReader, writeString } from '../item-encoding.ts'
@@ -95,7 +96,7 @@ export class Deliveries {
     if (fields === null) call.addNull()
     else writeString(call.results, fields)
     const words = fields === null ? 0 : strings.over(fields, 0, fields.length).count()
-    work.reserve(2 * Cost.number + words * Cost.reply)
+    budget.reserve(2 * Cost.number + words * Cost.reply)
     this.#frameBytes += ENTRY_FRAME_BYTES + words * STRING_FRAME_BYTES
     return call.results.length + this.#frameBytes <= MAX_RESULT_BYTES
   }

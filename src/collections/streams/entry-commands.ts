@@ -8,11 +8,11 @@
  */
 import { MalformedError } from '../../lib/bytes.ts'
 import { type CodeOf, codes, tableOf } from '../../lib/codes.ts'
+import { budget, Cost } from '../../model/command-budget.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { ValueKind } from '../../model/item.ts'
 import { EventCode } from '../../model/key-event.ts'
 import { MAX_ID_PART, STREAM_ID_BYTES, streamId } from '../../model/stream-id.ts'
-import { Cost, work } from '../../model/work.ts'
 import { type Call, type CollectionCommand, readRow, writeRow } from '../call.ts'
 import { StringReader, writeDecimal, writeString } from '../item-encoding.ts'
 import { mostBytesOf, plainBytesOf } from './node.ts'
@@ -116,13 +116,13 @@ export function idFrom(argument: Buffer): Buffer {
   return argument
 }
 
-/** Charges the work budget for the time spent parsing the remaining arguments as IDs. */
+/** Charges the command budget for the time spent parsing the remaining arguments as IDs. */
 export function chargeIds({ args }: Call): void {
-  work.reserve((args.count() * Cost.id) / 2)
+  budget.reserve((args.count() * Cost.id) / 2)
 }
 
 export function addNumbers({ results }: Call, ...numbers: readonly number[]): void {
-  work.reserve(numbers.length * Cost.number)
+  budget.reserve(numbers.length * Cost.number)
   for (const number of numbers) writeDecimal(results, number)
 }
 
@@ -247,7 +247,7 @@ function range({ args, collection, results }: Call, isReversed: boolean): void {
     if (left-- <= 0 || (isReversed ? compareIds(entry.id, low) < 0 : compareIds(entry.id, high) > 0)) return false
     writeString(results, entry.id)
     const fields = entry.fields()
-    work.reserve(2 * Cost.number + words.over(fields, 0, fields.length).count() * Cost.reply)
+    budget.reserve(2 * Cost.number + words.over(fields, 0, fields.length).count() * Cost.reply)
     writeString(results, fields)
     return true
   }

@@ -13,8 +13,8 @@
  * copies. Methods that change something must follow `Collection.edit`.
  */
 import { ByteReader, ByteWriter, compareBytes, NO_BYTES, startsWith } from '../../lib/bytes.ts'
+import { budget, Cost } from '../../model/command-budget.ts'
 import { STREAM_ID_BYTES } from '../../model/stream-id.ts'
-import { Cost, work } from '../../model/work.ts'
 import type { ItemBuffer } from '../bulk/item-buffer.ts'
 import { stringEnd, writeString } from '../item-encoding.ts'
 import { LOWEST_ID, Section, type Stream } from './stream.ts'
@@ -126,7 +126,7 @@ export class Groups {
 
   /** Returns the consumer with this number, which must exist. */
   consumer(number: number): Consumer {
-    work.spend(Cost.record)
+    budget.spend(Cost.record)
     this.#seek(keyOf(Section.Consumer, number))
     const value = this.#value()
     return { number, seenMs: value.f64(), activeMs: value.f64(), pending: value.u32(), name: copyOfRest(value) }
@@ -153,7 +153,7 @@ export class Groups {
       return this.consumersOf(group).filter(({ pending }) => pending > 0)
     const numbers = new Set<number>()
     for (const _ of this.#scan(keyOf(Section.Pending, group.number))) numbers.add(this.#value().u48())
-    work.spend(numbers.size * Math.log2(numbers.size + 1) * 2 * Cost.probe)
+    budget.spend(numbers.size * Math.log2(numbers.size + 1) * 2 * Cost.probe)
     return Array.from(numbers, (number) => this.consumer(number)).sort((a, b) => a.name.compare(b.name))
   }
 
@@ -238,7 +238,7 @@ export class Groups {
 
   /** Returns the numbers of a group's consumers, in the order of their names. */
   #numbersOf(group: Group): Float64Array {
-    const numbers = work.doubles(this.countConsumers(group))
+    const numbers = budget.doubles(this.countConsumers(group))
     let i = 0
     for (const _ of this.#scan(keyOf(Section.Name, group.number))) numbers[i++] = this.#value().u48()
     return numbers
@@ -259,7 +259,7 @@ export class Groups {
   }
 
   #readGroup(): Group {
-    work.spend(2 * Cost.record)
+    budget.spend(2 * Cost.record)
     const { buffer, items } = this.#stream.collection
     const value = this.#value()
     return {
@@ -277,7 +277,7 @@ export class Groups {
   }
 
   #idOfKey(): Buffer {
-    work.spend(Cost.record)
+    budget.spend(Cost.record)
     const { buffer, items } = this.#stream.collection
     return Buffer.from(buffer.subarray(items.keyEnd - STREAM_ID_BYTES, items.keyEnd))
   }
@@ -296,7 +296,7 @@ export class Groups {
     let more = this.#seek(Buffer.concat([prefix, from]))
     for (; more && startsWith(buffer, items.keyStart, items.keyEnd, prefix); more = items.next()) {
       const { at, keyStart, keyEnd } = items
-      work.spend(2 * Cost.probe)
+      budget.spend(2 * Cost.probe)
       yield
       // Restore the cursor if the caller has moved it. Comparing the position `at` is not enough to
       // detect a move, so compare `keyStart` too. If another leaf lies directly before this item in
@@ -321,7 +321,7 @@ export class Groups {
    */
   #put(key: Buffer): void {
     try {
-      work.spend(Cost.change)
+      budget.spend(Cost.change)
       writeString(item, key)
       writeString(item, value.buffer, 0, value.length)
       if (this.#newItems !== null) this.#newItems.addEncoded(item.buffer, 0, item.length)

@@ -12,8 +12,8 @@
  * No entry depends on another one, so an entry is removed by cutting out its bytes.
  */
 import { ByteWriter, compareBytes, NO_BYTES } from '../../lib/bytes.ts'
+import { budget, Cost } from '../../model/command-budget.ts'
 import { STREAM_ID_BYTES } from '../../model/stream-id.ts'
-import { Cost, work } from '../../model/work.ts'
 import { contentStart, putUint32, StringReader, stringEnd, uint32At, writeString } from '../item-encoding.ts'
 
 /**
@@ -111,7 +111,7 @@ export class StreamNode {
     const { id } = this
     const buffer = this.#buffer
     const lengths = buffer[at] as number
-    work.spend(Cost.probe)
+    budget.spend(Cost.probe)
     let from = at + 1
     for (let i = 0; i < STREAM_ID_BYTES; i++) {
       const isOwn = i < HALF_ID_BYTES ? i >= HALF_ID_BYTES - (lengths >>> 4) : i >= STREAM_ID_BYTES - (lengths & 15)
@@ -133,7 +133,7 @@ export class StreamNode {
     let nameAt = contentStart(buffer, this.#start + NAMES_AT)
     decoded.recycle()
     for (let at = this.#wordsAt; at < this.#next; ) {
-      work.spend(Cost.probe)
+      budget.spend(Cost.probe)
       if (!this.#hasNames) {
         const nameEnd = stringEnd(buffer, nameAt)
         decoded.raw(buffer, nameAt, nameEnd)

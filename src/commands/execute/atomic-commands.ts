@@ -17,10 +17,10 @@ import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../../cache/response-
 import { MAX_RESULT_BYTES } from '../../collections/index.ts'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
+import { budget, Cost } from '../../model/command-budget.ts'
 import { CacheError, type Done, failureOf, isLimit } from '../../model/errors.ts'
 import { slotIn, slotOf } from '../../model/slot.ts'
 import { DATABASES, storedKey } from '../../model/stored-key.ts'
-import { Cost, work } from '../../model/work.ts'
 import { rethrowIfFatal } from '../../requests/error-boundary.ts'
 import { MAX_MEMORY_BYTES } from '../../scripting/index.ts'
 import { type Arguments, argumentsOf, readArguments } from '../arguments.ts'
@@ -409,10 +409,10 @@ export function executeCommand(
     const long = new LongCommand(command, args, cache.limits)
     const partReply = new CommandReply(reply.protocol)
     long.checkUnit(long.keys)
-    work.run(() => {
-      work.reserve(args.count * Cost.argument)
+    budget.run(() => {
+      budget.reserve(args.count * Cost.argument)
       for (const part of long.inOrder(UNIT_PART_KEYS)) {
-        if (!command.writes) work.spend(part.count * Cost.key)
+        if (!command.writes) budget.spend(part.count * Cost.key)
         executeCommand(command, part, execute, partReply.writer, cache)
         if (!long.add(partReply.toOwnBuffer())) break
         if (long.replyBytes > MAX_UNIT_RESULT_BYTES) throw new ReplyError(NO_ROOM_FOR_REPLY)
@@ -422,14 +422,14 @@ export function executeCommand(
   } else if (action.kind === 'atomic') {
     action.timeoutMs?.(args)
     const executeOrThrow: Execute = (operation) => {
-      work.spend(Cost.key)
+      budget.spend(Cost.key)
       operation.ifFull = ifFull
       const outcome = execute(operation)
       if (outcome.error !== null) throw failureOf(outcome.error, outcome.length)
-      if (outcome.written) work.commit()
+      if (outcome.written) budget.commit()
       return outcome
     }
-    work.run(() => action.run(args, executeOrThrow, reply, cache))
+    budget.run(() => action.run(args, executeOrThrow, reply, cache))
   } else if (action.kind === 'one') {
     const operation = new Operation()
     action.prepare(args, operation)

@@ -6,8 +6,8 @@ import { findElement } from '../../../src/collections/score-index.ts'
 import { MalformedError } from '../../../src/lib/bytes.ts'
 import { hashOf } from '../../../src/lib/hash.ts'
 import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
+import { budget } from '../../../src/model/command-budget.ts'
 import { type CollectionKind, ValueKind } from '../../../src/model/item.ts'
-import { work } from '../../../src/model/work.ts'
 
 const test = suite('collections: bulk loading')
 
@@ -59,13 +59,13 @@ test('a set with a narrow range of hashes gets short leaves, and its duplicates 
   assert.throws(() => built(ValueKind.Set, [...keys, ...keys.slice(-1)]), MalformedError)
 })
 
-test('long keys that end in their own checksum are checked within the work budget', () => {
+test('long keys that end in their own checksum are checked within the command budget', () => {
   const keys = Array.from({ length: 2000 }, (_, i) => {
     const key = Buffer.alloc(1100, `${i},`)
     key.writeUInt32LE(crc32(key.subarray(0, -4)), key.length - 4)
     return key
   })
-  assert.doesNotThrow(() => work.run(() => built(ValueKind.Set, keys)))
+  assert.doesNotThrow(() => budget.run(() => built(ValueKind.Set, keys)))
 })
 
 test('items that all have the same key are refused', () => {

@@ -15,11 +15,11 @@ import {
   stringBytes,
   writesCollection,
 } from '../../../collections/index.ts'
+import { budget, Cost } from '../../../model/command-budget.ts'
 import type { Entry, ValueKind } from '../../../model/entry.ts'
 import { CacheError, ERRORS, failureOf } from '../../../model/errors.ts'
 import type { CollectionKind } from '../../../model/item.ts'
 import type { EventCode } from '../../../model/key-event.ts'
-import { Cost, work } from '../../../model/work.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
@@ -129,11 +129,11 @@ export function storeCollection(
 
 /**
  * Must precede a reply that an atomic command has computed, with `count` encoded strings of `bytes`
- * in total. Throws `CacheError` if the reply is too long, or exceeds the work budget.
+ * in total. Throws `CacheError` if the reply is too long, or exceeds the command budget.
  */
 export function affordReply(count: number, bytes: number): void {
   if (bytes + count * LEAST_FRAME_BYTES > MAX_UNIT_RESULT_BYTES) throw failureOf('RESPONSE_TOO_LARGE', bytes)
-  work.reserve(count * Cost.reply + bytes * Cost.sentByte)
+  budget.reserve(count * Cost.reply + bytes * Cost.sentByte)
 }
 
 function codeOf(command: CommandCode): Op {

@@ -17,9 +17,9 @@ import {
   stringEnd,
   unionOf,
 } from '../../../collections/index.ts'
+import { budget, Cost } from '../../../model/command-budget.ts'
 import { ValueKind } from '../../../model/item.ts'
 import { EventCode } from '../../../model/key-event.ts'
-import { Cost, work } from '../../../model/work.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import { doubleArgument } from '../arguments/double-argument.ts'
@@ -92,7 +92,7 @@ function replies(combine: Combine, command: string): AtomicCommand['run'] {
     const isFlat = !hasScores || reply.protocol === 2
     const positions = sortedPositions(elements, true)
     const count = positions.length
-    work.reserve(count * (Cost.probe + (hasScores ? Cost.number : 0)))
+    budget.reserve(count * (Cost.probe + (hasScores ? Cost.number : 0)))
     affordReply(count, elements.length - count * SCORE_BYTES)
     reply.array(hasScores && isFlat ? 2 * count : count)
     for (const at of positions) {
@@ -107,7 +107,7 @@ function replies(combine: Combine, command: string): AtomicCommand['run'] {
 function stores(combine: Combine, command: string, event: EventCode): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const { elements } = combinationOf(args, execute, 2, combine, command)
-    work.extend(INDEX_NS)
+    budget.extend(INDEX_NS)
     reply.integer(storeCollection(execute, args, 1, ValueKind.SortedSet, elements, event))
   }
 }
@@ -122,7 +122,7 @@ const storeRange: AtomicCommand['run'] = (args, execute, reply) => {
     Number(options) | RangeOption.WithScores,
     ...range,
   )
-  work.extend(INDEX_NS)
+  budget.extend(INDEX_NS)
   reply.integer(storeCollection(execute, args, 1, ValueKind.SortedSet, elements.rest(), EventCode.SortedSetRange))
 }
 

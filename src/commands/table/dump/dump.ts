@@ -1,8 +1,8 @@
 /** DUMP and RESTORE, in the format of Redis: see `rdb-value.ts`. */
 import { Flag, Op, Operation } from '../../../cache/operation.ts'
 import { MalformedError } from '../../../lib/bytes.ts'
+import { budget, Cost, MAX_COMMAND_NS, TOO_COSTLY } from '../../../model/command-budget.ts'
 import { CacheError } from '../../../model/errors.ts'
-import { Cost, MAX_WORK_NS, TOO_COSTLY, work } from '../../../model/work.ts'
 import { type Arguments, PAYLOAD_AT } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import { AT_MILLISECOND, MILLISECONDS_FROM_NOW, setExpiry } from '../arguments/expiry-argument.ts'
@@ -33,10 +33,10 @@ const restore: AtomicCommand['run'] = (args, execute, reply, cache) => {
   const ttl = integerArgument(args, TTL_AT)
   if (ttl < 0) throw new ReplyError('ERR Invalid TTL value, must be >= 0')
   const payload = args.bytes(PAYLOAD_AT)
-  // Extend the work budget, so that RESTORE can load whatever DUMP has produced. Building a
+  // Extend the command budget, so that RESTORE can load whatever DUMP has produced. Building a
   // collection takes longer than dumping it.
-  work.extend(MAX_WORK_NS)
-  work.spend(payload.length * Cost.byte)
+  budget.extend(MAX_COMMAND_NS)
+  budget.spend(payload.length * Cost.byte)
   if (!hasChecksum(payload)) throw new ReplyError('ERR DUMP payload version or checksum are wrong')
   const { kind, value } = load(payload, cache.limits.maxValueBytes)
   on(operation, Op.Set, args, 1).setValue(value).kind = kind
@@ -84,7 +84,7 @@ export const DUMP_COMMANDS: readonly CommandRow[] = [
       },
       writeReply: (reply, { entry }) => {
         if (entry === null) reply.nil()
-        else if (work.attempt(() => reply.bulk(dumpValue(entry))) === TOO_COSTLY)
+        else if (budget.attempt(() => reply.bulk(dumpValue(entry))) === TOO_COSTLY)
           reply.error(errorText(TOO_COSTLY, Op.Get))
       },
     },

@@ -22,10 +22,10 @@ import {
 } from '../../../collections/index.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../lib/bytes.ts'
 import { tableOf } from '../../../lib/codes.ts'
+import { budget, Cost } from '../../../model/command-budget.ts'
 import { type Entry, isCollection, ValueKind } from '../../../model/entry.ts'
 import { CacheError, ERRORS, overLimit } from '../../../model/errors.ts'
 import type { CollectionKind } from '../../../model/item.ts'
-import { Cost, work } from '../../../model/work.ts'
 import { type Each, readIntset, readListpack, readZiplist } from '../../../rdb/compact-lists.ts'
 import { Crc64, crc64 } from '../../../rdb/crc64.ts'
 import {
@@ -50,7 +50,7 @@ const FOOTER_BYTES = 2 + CHECKSUM_BYTES
 
 /**
  * A payload may hold one item per byte, plus this many. Only compression can exceed that, and it
- * would let a small request use the whole work budget.
+ * would let a small request use the whole command budget.
  */
 const MAX_EXTRA_ITEMS = 250_000
 const TOO_MANY_ITEMS = overLimit(
@@ -96,13 +96,13 @@ const WRITTEN_TYPES = tableOf(ValueKind, {
 export const PART_BYTES: number = 16 * 1024
 
 /**
- * Returns the value of an entry as DUMP does. The bytes belong to the work budget, and are valid
+ * Returns the value of an entry as DUMP does. The bytes belong to the command budget, and are valid
  * until the command ends. O(n).
  */
 export function dumpValue(entry: Entry): Buffer {
   const dumped = new ItemBuffer(entry.bytes + 2 * FOOTER_BYTES)
   for (const part of dumpInParts(entry)) {
-    work.reserve(part.length * 2 * Cost.byte)
+    budget.reserve(part.length * 2 * Cost.byte)
     dumped.addEncoded(part, 0, part.length)
   }
   return dumped.view()
@@ -191,7 +191,7 @@ export interface LoadedValue {
 
 /**
  * Parses a value in the format of DUMP. Throws `MalformedError` for invalid data, `ReplyError` if
- * an item is longer than `maxItemBytes`, and `CacheError` if the work budget is exceeded. O(n).
+ * an item is longer than `maxItemBytes`, and `CacheError` if the command budget is exceeded. O(n).
  */
 export function loadValue(payload: Buffer, maxItemBytes: number = MAX_COLLECTION_BYTES): LoadedValue {
   const loader = new ValueLoader(new ByteReader(payload, 0, payload.length - FOOTER_BYTES), maxItemBytes)
@@ -297,7 +297,7 @@ class ValueLoader {
     else if (type === TYPE_SORTED_SET_ZIPLIST) readZiplist(this.string(), add)
     else if (type === TYPE_SORTED_SET || type === TYPE_OLD_SORTED_SET) {
       for (let left = this.#length(); left > 0; left--) {
-        work.spend(Cost.probe)
+        budget.spend(Cost.probe)
         this.#strings(1)
         if (type === TYPE_OLD_SORTED_SET) this.#oldScore()
         else this.#score(this.reader.buffer.readDoubleLE(this.reader.skip(8)))
@@ -308,7 +308,7 @@ class ValueLoader {
   #score(score: number | string): void {
     const value = score === 'inf' ? Infinity : score === '-inf' ? -Infinity : Number(score)
     if (Number.isNaN(value)) throw new MalformedError('a score is no number')
-    if (typeof score === 'string') work.spend(Cost.number)
+    if (typeof score === 'string') budget.spend(Cost.number)
     this.#items.addDouble(value)
   }
 
@@ -335,7 +335,7 @@ class ValueLoader {
   }
 
   readonly #add: Each = (bytes, start, end) => {
-    work.spend(Cost.probe)
+    budget.spend(Cost.probe)
     if (--this.#itemsLeft < 0) throw new ReplyError(TOO_MANY_ITEMS)
     this.#checkItem(end - start)
     this.#items.addString(bytes, start, end)
@@ -355,6 +355,6 @@ class ValueLoader {
   readonly #spend = (length: number): void => {
     this.#bytesLeft -= length
     if (this.#bytesLeft < 0) throw new CacheError('COLLECTION_TOO_LARGE', ERRORS.COLLECTION_TOO_LARGE.meaning)
-    work.spend(Cost.probe + length * Cost.byte)
+    budget.spend(Cost.probe + length * Cost.byte)
   }
 }

@@ -4,8 +4,8 @@
  */
 import type { Operation } from '../../../cache/operation.ts'
 import { StreamCommand, StreamRefusal, TrimBy } from '../../../collections/index.ts'
+import { Cost } from '../../../model/command-budget.ts'
 import { formatStreamId } from '../../../model/stream-id.ts'
-import { Cost } from '../../../model/work.ts'
 import type { Arguments } from '../../arguments.ts'
 import { checkWork, NO_SUCH_KEY, ReplyError, SYNTAX_ERROR, wrongNumberOfArguments } from '../../reply-error.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'

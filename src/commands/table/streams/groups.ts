@@ -2,7 +2,7 @@
 import type { Operation, Outcome } from '../../../cache/operation.ts'
 import { ClaimOption, GroupCommand, refusalOf, StreamRefusal, type StringReader } from '../../../collections/index.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
-import { Cost } from '../../../model/work.ts'
+import { Cost } from '../../../model/command-budget.ts'
 import type { Arguments } from '../../arguments.ts'
 import { checkWork, ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'

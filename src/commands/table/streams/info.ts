@@ -8,9 +8,9 @@ import {
   StreamCommand,
   StringReader,
 } from '../../../collections/index.ts'
+import { budget } from '../../../model/command-budget.ts'
 import { CacheError, ERRORS } from '../../../model/errors.ts'
 import { formatStreamId } from '../../../model/stream-id.ts'
-import { work } from '../../../model/work.ts'
 import type { Arguments } from '../../arguments.ts'
 import { NO_SUCH_KEY, ReplyError } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
@@ -146,7 +146,7 @@ const describeStream: AtomicCommand['run'] = (args, execute, reply) => {
     const results = resultsOf(outcome).rest()
     bytes += results.length
     if (bytes > MAX_RESULT_BYTES) throw new CacheError('MESSAGE_TOO_LARGE', ERRORS.MESSAGE_TOO_LARGE.meaning)
-    return new StringReader(work.copyForReply(results))
+    return new StringReader(budget.copyForReply(results))
   }
   const head = ask(StreamCommand.Describe)
   const count = fullCount(args)

@@ -4,9 +4,9 @@ import { executeMany } from '../../../cache/many-operations.ts'
 import { Operation, type Outcome } from '../../../cache/operation.ts'
 import { GroupCommand, MAX_RESULT_BYTES, refusalOf, StreamCommand, StringReader } from '../../../collections/index.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
+import { budget, TOO_COSTLY } from '../../../model/command-budget.ts'
 import { CacheError, ERRORS } from '../../../model/errors.ts'
 import { formatStreamId } from '../../../model/stream-id.ts'
-import { TOO_COSTLY, work } from '../../../model/work.ts'
 import { type Arguments, argumentsOf } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
@@ -134,7 +134,7 @@ function* readSteps(args: Arguments, reply: ReplyWriter): Steps {
     if (!entries?.hasMore) continue
     bytes += entries.remainingBytes
     if (bytes > MAX_RESULT_BYTES) throw new CacheError('MESSAGE_TOO_LARGE', ERRORS.MESSAGE_TOO_LARGE.meaning)
-    found.push([keysAt + i, work.copyForReply(entries.rest())])
+    found.push([keysAt + i, budget.copyForReply(entries.rest())])
   }
   writeFound(reply, args, found)
   return null
@@ -198,7 +198,7 @@ function* readGroupSteps(args: Arguments, reply: ReplyWriter): Steps {
   let leftBytes = MAX_RESULT_BYTES
   let failure: CacheError | null = null
   for (const [i, operation] of operations.entries()) {
-    if (work.isOverdrawn) {
+    if (budget.isOverdrawn) {
       failure ??= TOO_COSTLY
       break
     }
@@ -210,7 +210,7 @@ function* readGroupSteps(args: Arguments, reply: ReplyWriter): Steps {
       const entries = resultsOf(outcome)
       if (starts[i] === null && !entries.hasMore) continue
       leftBytes -= entries.remainingBytes
-      found.push([keysAt + i, work.copyForReply(entries.rest())])
+      found.push([keysAt + i, budget.copyForReply(entries.rest())])
     } catch (error) {
       if (!(error instanceof CacheError)) throw error
       failure ??= error

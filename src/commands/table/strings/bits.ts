@@ -9,9 +9,9 @@ import type { Execute } from '../../../cache/cache.ts'
 import { Op, Operation, type Outcome } from '../../../cache/operation.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { encodeFieldAccesses, type FieldAccess, FieldAction, Overflow } from '../../../model/bit-field.ts'
+import { budget, Cost } from '../../../model/command-budget.ts'
 import type { Entry } from '../../../model/entry.ts'
 import { fieldsQuery, OPEN_END, rangeQuery, StringQuery } from '../../../model/string-query.ts'
-import { Cost, work } from '../../../model/work.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
@@ -179,7 +179,7 @@ function runBitOp(args: Arguments, execute: Execute, reply: ReplyWriter): void {
   let result: Buffer = NO_BYTES
   for (let i = SOURCES_AT; i < args.count; i++) {
     const value = bytesOf(execute(on(new Operation(), Op.Get, args, i)))
-    work.spend(value.length * Cost.byte)
+    budget.spend(value.length * Cost.byte)
     if (value.length > result.length) result = Buffer.concat([result], value.length)
     if (i === SOURCES_AT) result.set(value)
     if (i > SOURCES_AT || operator === 'NOT') combine(operator, result, value)

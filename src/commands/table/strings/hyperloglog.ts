@@ -5,9 +5,9 @@
  */
 import type { Execute } from '../../../cache/cache.ts'
 import { ExpiryMode, Flag, Op, Operation } from '../../../cache/operation.ts'
+import { budget, Cost } from '../../../model/command-budget.ts'
 import { HyperLogLog, hashElements } from '../../../model/hyperloglog.ts'
 import { EventCode } from '../../../model/key-event.ts'
-import { Cost, work } from '../../../model/work.ts'
 import type { Arguments } from '../../arguments.ts'
 import { checkWork, ReplyError } from '../../reply-error.ts'
 import { ALL_KEYS, ONE_KEY, on, reads, replyWritten, writes } from '../builders.ts'
@@ -21,7 +21,7 @@ function unionOfKeys(args: Arguments, execute: Execute): HyperLogLog {
   union.clear()
   for (let i = 1; i < args.count; i++) {
     const { entry } = execute(on(new Operation(), Op.Get, args, i))
-    if (entry !== null) work.spend((entry.valueEnd - entry.valueStart) * Cost.visit)
+    if (entry !== null) budget.spend((entry.valueEnd - entry.valueStart) * Cost.visit)
     const error = entry === null ? null : union.merge(entry.valueBytes())
     if (error !== null) throw new ReplyError(failureText(error, Op.Get))
   }

@@ -3,7 +3,7 @@ import * as assert from 'uvu/assert'
 import { JackdawClient } from '../../../../packages/client/src/index.ts'
 import { loadValue } from '../../../../src/commands/table/dump/rdb-value.ts'
 import { ByteWriter } from '../../../../src/lib/bytes.ts'
-import { MAX_WORK_NS, TOO_COSTLY, work } from '../../../../src/model/work.ts'
+import { budget, MAX_COMMAND_NS, TOO_COSTLY } from '../../../../src/model/command-budget.ts'
 import { ListpackWriter } from '../../../../src/rdb/compact-lists.ts'
 import { writeRdbString } from '../../../../src/rdb/strings.ts'
 import { bulks, type Client, serversOf, startServer } from '../../../protocols/resp/harness.ts'
@@ -92,10 +92,10 @@ test('the deleted entries of a dumped stream count as work', () => {
   const payload = new ByteWriter(64).u8(15).u8(1)
   for (const bytes of [Buffer.alloc(16), node.end()]) writeRdbString(payload, bytes, 0, bytes.length)
   const load = (): void => {
-    work.extend(-2 * MAX_WORK_NS)
+    budget.extend(-2 * MAX_COMMAND_NS)
     loadValue(payload.raw(Buffer.alloc(14)).view())
   }
-  assert.is(work.attempt(load), TOO_COSTLY)
+  assert.is(budget.attempt(load), TOO_COSTLY)
 })
 
 test.run()

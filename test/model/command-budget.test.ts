@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
-import { MAX_WORK_NS, TOO_COSTLY, work } from '../../src/model/work.ts'
+import { budget, MAX_COMMAND_NS, TOO_COSTLY } from '../../src/model/command-budget.ts'
 
-const test = suite('work budget')
+const test = suite('command budget')
 
 let cpuNs = 0
 let backlogBytes = 0
-work.watch(
+budget.watch(
   () => cpuNs,
   () => backlogBytes,
 )
@@ -14,8 +14,8 @@ work.watch(
 /** Works for this share of the budget, and estimates half as much. */
 function workFor(share: number): void {
   for (let step = 0; step < 1000 * share; step++) {
-    work.spend(MAX_WORK_NS / 2000)
-    cpuNs += MAX_WORK_NS / 1000
+    budget.spend(MAX_COMMAND_NS / 2000)
+    cpuNs += MAX_COMMAND_NS / 1000
   }
 }
 
@@ -24,7 +24,7 @@ function isRefused(share: number, prepare: () => void = () => {}): boolean {
     prepare()
     workFor(share)
   }
-  return work.attempt(run) === TOO_COSTLY
+  return budget.attempt(run) === TOO_COSTLY
 }
 
 test('the CPU time of each command decides, and not its estimates', () => {
@@ -32,16 +32,16 @@ test('the CPU time of each command decides, and not its estimates', () => {
 })
 
 test('work that is still to come counts', () => {
-  assert(isRefused(0.6, () => work.reserve(MAX_WORK_NS / 2)))
+  assert(isRefused(0.6, () => budget.reserve(MAX_COMMAND_NS / 2)))
 })
 
 test('a command that has written is completed', () => {
-  assert(!isRefused(2, () => work.commit()))
+  assert(!isRefused(2, () => budget.commit()))
 })
 
 test('the commands of a transaction share the budget, but a short one is never refused', () => {
   assert.deepEqual(
-    work.share(() => [isRefused(0.6), isRefused(0.6), isRefused(0.005)]),
+    budget.share(() => [isRefused(0.6), isRefused(0.6), isRefused(0.005)]),
     [false, true, false],
   )
 })
@@ -50,7 +50,7 @@ test('memory is limited, and freed when the command ends', () => {
   const buffers: Buffer[] = []
   assert(
     isRefused(0, () => {
-      while (buffers.length < 3) buffers.push(work.allocate(50e6))
+      while (buffers.length < 3) buffers.push(budget.allocate(50e6))
     }),
   )
   assert.deepEqual(
@@ -61,7 +61,7 @@ test('memory is limited, and freed when the command ends', () => {
 
 test('the backlog of replicas leaves less memory, but enough for most commands', () => {
   backlogBytes = 200e6
-  const refusals = [30e6, 50e6].map((bytes) => isRefused(0, () => void work.allocate(bytes)))
+  const refusals = [30e6, 50e6].map((bytes) => isRefused(0, () => void budget.allocate(bytes)))
   backlogBytes = 0
   assert.deepEqual(refusals, [false, true])
 })

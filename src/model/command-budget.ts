@@ -1,5 +1,5 @@
 /**
- * Work budget: bounds the time and the temporary memory of one command.
+ * Command budget: bounds the time and the temporary memory of one command.
  *
  * A command runs without interruption, and a member that is silent for too long is deposed. So code
  * whose work grows with a value or with the arguments reports that work here, and allocates its
@@ -15,7 +15,7 @@ import { CacheError, ERRORS } from './errors.ts'
  * The CPU time of a command, or of all commands of a transaction or script together. Higher: larger
  * commands succeed, but a member that pauses for a second is fenced.
  */
-export const MAX_WORK_NS = 800e6
+export const MAX_COMMAND_NS = 800e6
 /** The budget is checked after this much work. So a shorter command is never refused. */
 const CHECK_NS = 4e6
 /**
@@ -62,7 +62,7 @@ export const Cost = {
 /** One object for all refusals, so that callers can compare with it. */
 export const TOO_COSTLY: CacheError = new CacheError('COMMAND_TOO_COSTLY', ERRORS.COMMAND_TOO_COSTLY.meaning)
 
-class WorkBudget {
+class CommandBudget {
   #spentNs = 0
   #cpuNs = (): number => this.#spentNs
   #backlogBytes = (): number => 0
@@ -209,10 +209,10 @@ class WorkBudget {
     if (this.#depth === 0) return
     const nowNs = this.#cpuNs()
     this.#startNs ??= nowNs
-    this.#isOverdrawn = nowNs - this.#startNs + this.#reservedNs + comingNs > MAX_WORK_NS
+    this.#isOverdrawn = nowNs - this.#startNs + this.#reservedNs + comingNs > MAX_COMMAND_NS
     if (this.#isOverdrawn && this.#mayRefuse) throw TOO_COSTLY
   }
 }
 
 /** The budget of the running command. Commands are synchronous, so a process needs only one. */
-export const work: WorkBudget = new WorkBudget()
+export const budget: CommandBudget = new CommandBudget()

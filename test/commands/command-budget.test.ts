@@ -2,18 +2,18 @@ import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { CommandRunner, SetCommand, writeString } from '../../src/collections/index.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
+import { budget, MAX_COMMAND_NS, TOO_COSTLY } from '../../src/model/command-budget.ts'
 import { Delta } from '../../src/model/delta.ts'
 import { Entry } from '../../src/model/entry.ts'
-import { MAX_WORK_NS, TOO_COSTLY, work } from '../../src/model/work.ts'
 import { Speaker } from './table/speaker.ts'
 
-const test = suite('commands: work budget')
+const test = suite('commands: command budget')
 
 /** While `isSlow` is set, the time of a command is over when it reads the clock the third time. */
 let isSlow = false
 let cpuNs = 0
-work.watch(() => {
-  if (isSlow) cpuNs += 0.6 * MAX_WORK_NS
+budget.watch(() => {
+  if (isSlow) cpuNs += 0.6 * MAX_COMMAND_NS
   return cpuNs
 })
 
