@@ -43,7 +43,7 @@ export interface Waiter {
   /** When the wait for a replica or the disk fails, by `Clock.now`. That for memory never does. */
   readonly deadlineMs: number
   /** True if the wait for the disk may last beyond the deadline. */
-  readonly isPatient: boolean
+  readonly ignoresDeadline: boolean
   /** Must ask `delayOf` again, and begin the write synchronously if it has no further delay. */
   resume(): void
   fail(error: CacheError): void
@@ -145,7 +145,7 @@ export class WriteGate {
       waiter.resume()
       this.#dequeued = null
     }
-    const untilMs = waiter.isPatient ? null : waiter.deadlineMs
+    const untilMs = waiter.ignoresDeadline ? null : waiter.deadlineMs
     this.#disk.wait({ bytes: write.bytes, untilMs, begin, fail: (error) => waiter.fail(error) })
   }
 }

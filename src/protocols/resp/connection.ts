@@ -467,7 +467,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#context.writers.giveBack(writer)
     if (!this.#isAnswered) return
     this.#isAnswered = false
-    this.#rest()
+    this.#resetWhenIdle()
     this.#context.commandStats.reportLate()
     this.#reportMemory()
   }
@@ -668,11 +668,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
       if (this.#commandWaiting) break
       if (source.pendingBytes > 0 && (dispatcher.plain ? slice.over() : slice.overNow())) this.#flow.yield()
     }
-    if (source.pendingBytes === 0 && dispatcher.idle) this.#rest()
+    if (source.pendingBytes === 0 && dispatcher.idle) this.#resetWhenIdle()
   }
 
   /** Called when all input has been parsed, and no command is in progress. */
-  #rest(): void {
+  #resetWhenIdle(): void {
     this.#dispatcher.release()
     this.ticket.resetWhenIdle()
   }

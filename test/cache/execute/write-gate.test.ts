@@ -270,7 +270,7 @@ function gateScene(admission: StoreLog['admission'] = 'accept', clock: FakeClock
     const resume = () => events.push(gate.delayOf(write) ?? 'begin')
     const delay = gate.delayOf(write)
     assert.ok(delay)
-    gate.wait(write, delay, { deadlineMs, isPatient: false, resume, fail: ({ code }) => events.push(code) })
+    gate.wait(write, delay, { deadlineMs, ignoresDeadline: false, resume, fail: ({ code }) => events.push(code) })
     return write
   }
   return { clock, member, log, gate, events, wait }
