@@ -8,8 +8,9 @@ export type CacheStats = Readonly<Omit<Counters, 'count' | 'countRead'> & { near
 
 export class Counters {
   /**
-   * Reads that have returned a value or a miss. A read counts together with its hit, when it ends.
-   * Otherwise a read that waits for a primary would count as a miss first, and as a hit later.
+   * Reads that have returned a value or a miss. A read is counted when it ends, at the same time as
+   * its hit. Otherwise a read that waits for a primary would count as a miss first, and as a hit
+   * later.
    */
   getsTotal = 0
   hitsTotal = 0

@@ -2,9 +2,9 @@
  * Recent writes: the keys of the last writes that this member has forwarded, with their times. A
  * search uses them to find out how fresh the replicas must be to have its client's own writes.
  *
- * The keys are in a ring of fixed size, so recording one allocates nothing. Whatever the ring does
- * not know counts as a match: forgotten keys, and the middle of a long key. So the result can be
- * too late, which sends a search to the primaries, but never too early.
+ * The keys are in a ring of fixed size, so recording one allocates nothing. Overwritten keys and
+ * the omitted middle of a long key are assumed to match every search. So a search may go to the
+ * primaries needlessly, but never misses a write.
  */
 import { copyBytes, endsWith, startsWith } from '../lib/bytes.ts'
 import { RECENT_KEY_END_BYTES, RECENT_WRITES } from './options.ts'
@@ -45,7 +45,7 @@ export class RecentWrites {
   lastMs(prefix: Buffer, suffix: Buffer, sinceMs: number): number {
     const head = prefix.subarray(0, RECENT_KEY_END_BYTES)
     const tail = suffix.subarray(-RECENT_KEY_END_BYTES)
-    // The loop ends at the oldest write, whose time stands for the forgotten ones.
+    // The loop ends at the oldest write. Its time is an upper bound for all overwritten ones.
     const oldest = (this.#newest + 1) % RECENT_WRITES
     let i = this.#newest
     while (i !== oldest && (this.#timesMs[i] as number) >= sinceMs && !this.#matches(i, head, tail))

@@ -36,7 +36,7 @@ export function readMemoryLimit(readFile: ReadFile): number | null {
   return bytes !== null && bytes < UNLIMITED_BYTES ? bytes : null
 }
 
-/** Returns the bytes in socket buffers that count against the memory limit: none in version 1. */
+/** Returns the bytes in socket buffers that count against the memory limit. 0 with cgroup v1. */
 export function readSocketMemory(readFile: ReadFile): number {
   const stats = foldersOf(readFile, null).map((folder) => readFile(`${folder}/memory.stat`))
   return Number(/^sock (\d+)$/m.exec(stats.findLast((stat) => stat !== null) ?? '')?.[1] ?? 0)

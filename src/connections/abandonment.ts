@@ -4,7 +4,8 @@
  *
  * A close looks like a half-close until the member sends something: a closed socket then answers
  * with a reset. So a client has given up if it has closed its side, and has waited for
- * `HALF_CLOSE_MS` without a reply. One that has accepted a reply after its close is still there.
+ * `HALF_CLOSE_MS` without a reply. A client that accepts a reply after closing its side has only
+ * half-closed, and is still served.
  */
 import type { Socket } from 'node:net'
 import { HALF_CLOSE_MS } from '../cache/options.ts'

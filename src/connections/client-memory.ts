@@ -176,9 +176,9 @@ export class ClientMemory {
   }
 
   /**
-   * The size of a connection's next read. All connections may become readable at once, and a read
-   * cannot be taken back, so each gets its share. A read that `continues` another one in the same
-   * turn of the event loop can use what is free now.
+   * The size of a connection's next read. All connections may become readable at once, so each read
+   * is limited to a share of the budget. A read that `continues` another one in the same turn of
+   * the event loop can use what is free now.
    */
   readBytes(continues: boolean): number {
     if (continues && this.#freeInputBytes >= 0) return READ_BYTES

@@ -41,8 +41,9 @@ const MIN_READ_BYTES = 16 * 1024
 /** The reserve for responses that overtake the queue, as a fraction of the budget. */
 const RESERVE_SHARE = 1 / 8
 /**
- * No response of unknown size overtakes while the budget is exceeded by this fraction. Lower: the
- * forwarded parts of long lists exceed it, and scripts wait. Higher: the peak of memory rises.
+ * No response of unknown size may skip the queue while the budget is exceeded by this fraction.
+ * Lower: the forwarded parts of long lists exceed it, and scripts wait. Higher: the peak of memory
+ * rises.
  */
 const EXCESS_SHARE = 1 / 3
 
@@ -114,8 +115,8 @@ export class RoomQueue {
   /** The bytes of the reserve that each connection has taken. */
   readonly #overtakers = new Map<Account, number>()
   /**
-   * True if a client has had room before, and no check has found it with unread output. It returns
-   * the reserve at once, so it may take all that is left.
+   * True if the client has had a reservation before, and was never found with unread output. Such a
+   * client frees its memory quickly, so it may use the whole remaining reserve.
    */
   readonly #readsFast = new WeakMap<Account, boolean>()
   readonly #sendQueues: Pick<SendQueues, 'bytesOf' | 'refresh'>

@@ -1,9 +1,9 @@
 /**
  * Send queues: how many bytes the kernel still holds for each TCP connection.
  *
- * Linux takes more output only when much of what it holds has been sent. So the writes to a slow
- * reader can stand still for seconds, while its send queue shrinks. Node.js has no call for it, so
- * this module reads the tables of proc_net(5).
+ * Linux accepts more output only when much of a socket's send queue has drained. So writes to a
+ * slow reader can stall for seconds although the reader makes progress. Node.js cannot report the
+ * size of that queue, so this module reads the tables of proc_net(5).
  */
 import { readFile } from 'node:fs/promises'
 import type { Socket } from 'node:net'

@@ -16,7 +16,7 @@ import type { ClientAccount, ClientMemory, InputFlow, MemoryClient } from './cli
 import { READ_BYTES, type SocketReader, sentBytes } from './shared-read-buffer.ts'
 import { WaitingInput } from './waiting-input.ts'
 
-/** A request or pipeline with more keys may have to wait until it is read. */
+/** A request or pipeline with more keys may have its reading paused. */
 export const FEW_KEYS = 16
 const LINE_FEED = 0x0a
 
@@ -45,7 +45,7 @@ export class SocketFlow implements InputFlow {
   readonly slice: TimeSlice
   /** The connection's place in the work limit. */
   readonly ticket: WorkTicket
-  /** The connection must ask it before it executes input. */
+  /** The connection must check this for a client that has given up, before it executes input. */
   readonly abandonment: Abandonment
   /** True while the connection lets other clients run first, and must not execute requests. */
   yielded = false
@@ -174,7 +174,7 @@ export class SocketFlow implements InputFlow {
     // cannot starve other connections.
     if (!this.isLastReadFull) this.slice.begin(this.readMs)
     this.isLastReadFull = isFull
-    // A read can also end with a small receive window, but then rarely at the end of a line.
+    // A small receive window can also cut a read short, but rarely at the end of a line.
     if (!isFull && shared[length - 1] === LINE_FEED) this.ticket.received()
     if (clientMemory.gate.isInBurst && !this.yielded) this.defer()
     this.#connection.receive(shared, length)

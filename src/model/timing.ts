@@ -54,7 +54,10 @@ export class Timing implements Phases {
   forwardedTo = ''
   /** Set for a blocking request. It waits on purpose, so it never counts as slow. */
   isBlocking = false
-  /** How long the request has waited on purpose. Latency metrics leave this time out. */
+  /**
+   * How long the request has blocked because its client asked to. Latency metrics leave this time
+   * out.
+   */
   blockedMs = 0
   readonly #clock: Clock
   #phase: Phase = 'execute'
@@ -96,7 +99,7 @@ export class Timing implements Phases {
     this.#phase = 'queue'
   }
 
-  /** Adds a wait that this stopwatch has not seen, such as one before its start. */
+  /** Adds a wait that was measured elsewhere, such as one before this stopwatch started. */
   waited(reason: WaitReason, ms: number): this {
     this.queueMs += ms
     this.#reasonMs = ms + (reason === this.#reason ? this.#reasonMs : 0)

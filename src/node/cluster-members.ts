@@ -117,7 +117,7 @@ export class ClusterMembers implements Members {
     if (isForGood && this.#snapshot.wanted.includes(member.name)) this.#retired.add(member.name)
   }
 
-  /** The members that should run. With DNS discovery, that is known only of this member. */
+  /** The members that should run. With DNS discovery, only this member is listed. */
   expected(): string[] {
     return this.#snapshot.wanted.filter((name) => !this.#retired.has(name))
   }

@@ -23,8 +23,8 @@ export const KILL_MARGIN_MS = 5_000
 /** Period in which a deleted pod checks whether it may stop. */
 export const STOP_CHECK_MS = 100
 /**
- * If another pod is deleted too, a deleted pod keeps its slots for at least this time, in which it
- * hears whether the other one has begun to leave. Lower: both may leave together. Higher than the
+ * If another pod is deleted too, a deleted pod keeps its slots for at least this time, so that it
+ * learns whether the other one has begun to leave. Lower: both may leave together. Higher than the
  * chart's pause before SIGTERM: such a stop takes longer.
  */
 export const STOP_NOTICE_MS = 2_000

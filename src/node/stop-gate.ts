@@ -124,9 +124,9 @@ export class StopGate {
   }
 
   /**
-   * Whether news that makes this member wait may be on its way. A pod that was deleted a moment
-   * earlier has begun to leave, but gossip reports that later. And a StatefulSet reports its new
-   * revision only after it has deleted the first pod.
+   * Whether this member may have a reason to wait that it has not heard of yet. A pod that was
+   * deleted a moment earlier has begun to leave, but gossip reports that later. And a StatefulSet
+   * reports its new revision only after it has deleted the first pod.
    */
   #mayLackNews(own: Candidate): boolean {
     const { candidates, wanted } = this.#snapshot

@@ -42,7 +42,7 @@ export interface LeaseRequest {
   readonly refreshMs: number
   readonly requester: Requester
   readonly room?: ResponseRoom | null
-  /** Gets the duration of the wait, as `blockedMs`. */
+  /** The stopwatch to whose `blockedMs` the wait is added. */
   readonly timing?: Timing | null
 }
 

@@ -7,9 +7,10 @@
  * of keys in each round, so no class can starve another one (deficit round robin; Shreedhar and
  * Varghese, 1995).
  *
- * A round ends when the member has caught up: the request queue has gone round, and the primaries
- * have answered the batches of the round before. So work that waits for anything else, such as a
- * lock, a disk or a slow reader, delays no round. Its memory counts until it has finished.
+ * A round ends when the member has caught up: each request in the request queue has run a step, and
+ * the primaries have answered the batches of the previous round. So work that waits for anything
+ * else, such as a lock, a disk or a slow reader, delays no round. Its memory counts until it has
+ * finished.
  *
  * A single key with nothing ahead of it on its connection is never counted, and never waits.
  * Neither does anything that comes from another member, so members cannot wait for each other.
@@ -22,7 +23,7 @@ import { PipelineSize } from './pipeline-size.ts'
 
 /** The memory of the objects for one key or command in progress. */
 export const KEY_BYTES = 1200
-/** What a request to all members counts for, such as a page of a search or an invalidation. */
+/** A request to all members, such as an invalidation, counts as this many keys. */
 export const FAN_OUT_KEYS = 64
 /** The keys that a pipeline may begin before it has to queue again. */
 export const PORTION_KEYS = 300
@@ -35,11 +36,12 @@ const LARGEST_CLASS = 5
  */
 const ROUND_KEYS = 450
 /**
- * Each class may use this share of the memory more than the next larger class. Slow downloads and
- * stalled writes can hold their memory for a long time, and smaller requests then use this reserve.
+ * The memory limit of each class exceeds that of the next larger class by this share. Slow
+ * downloads and stalled writes can hold their memory for a long time, and smaller requests then use
+ * this reserve.
  */
 const RESERVE_SHARE = 1 / 32
-/** The share of the memory that one request counts for at most, so that others run beside it. */
+/** One request is charged at most this share of the memory, so that others can run too. */
 const MAX_REQUEST_SHARE = 3 / 4
 /**
  * Work that is dropped with its connection never reports its end, so its memory is released after
@@ -85,7 +87,7 @@ export interface Peer {
 export interface WorkLimits {
   /** The memory for the keys in progress, without the reserves of the smaller classes. */
   readonly executionBytes: number
-  /** The same for waiting requests that can be refused. Further ones are refused at once. */
+  /** The memory for waiting requests that can be refused. Above it, they are refused at once. */
   readonly waitingBytes: number
   /** See `Cache.hasCaughtUp`. */
   readonly hasCaughtUp: (sinceMs: number) => boolean
@@ -148,7 +150,7 @@ export class WorkLimit {
     return this.classes[Math.min(rank, LARGEST_CLASS)] as SizeClass
   }
 
-  /** The keys whose memory a request with `keys` counts for. */
+  /** The number of keys that a request is charged: `keys`, capped by `MAX_REQUEST_SHARE`. */
   counted(keys: number): number {
     return Math.min(keys, Math.floor((this.limits.executionBytes / KEY_BYTES) * MAX_REQUEST_SHARE))
   }
@@ -250,7 +252,7 @@ class SizeClass {
     return this
   }
 
-  /** Moves a waiting ticket to a larger class in which it is next, if there is one. */
+  /** Moves a waiting ticket to a larger class that can admit it now, if there is one. */
   promote(ticket: WorkTicket): void {
     const { keys, requester, end } = this.waiting.get(ticket) as Waiter
     const larger = this.orLarger(keys)
@@ -311,7 +313,7 @@ export class WorkTicket {
   #heldKeys = 0
   /** The unused allowance for single-key requests, in keys. */
   #freeKeys = 1
-  /** The keys that the client may still begin after its last wait, and the class that pays. */
+  /** The keys that the client may begin without queueing again, and the class that is charged. */
   #portionKeys = 0
   #portionClass: SizeClass | null = null
   /** True once a part of the current request has been admitted, so that it cannot be refused. */
@@ -336,7 +338,7 @@ export class WorkTicket {
     return this.isWaiting || this.#isDenied
   }
 
-  /** Call this after each read that ends what the client has sent at once. */
+  /** Call this after the last read of each burst of input. */
   received(): void {
     this.pipeline.countSend()
     if (this.pipeline.isSteady) this.#queue?.promote(this)
@@ -352,8 +354,9 @@ export class WorkTicket {
   }
 
   /**
-   * Joins a queue, unless the client is waiting already. `admits(keys)` is true during the call of
-   * `end`, unless that gets a refusal, which may be synchronous. After `close`, it is never called.
+   * Joins a queue, unless the client is waiting already. Calls `end` with a refusal, perhaps
+   * synchronously, or with `null`. In the second case, `admits(keys)` is true during the call.
+   * `end` is never called after `close`.
    */
   wait(keys: number, end: WaitEnd): void {
     if (this.isWaiting || this.#isClosed) return
@@ -393,7 +396,7 @@ export class WorkTicket {
     this.finish(this.begin(keys))
   }
 
-  /** Calls `end` now or after a wait. Unless it gets a refusal, work on `keys` has then begun. */
+  /** Waits for admission if necessary, calls `begin(keys)` unless refused, and then calls `end`. */
   run(keys: number, end: WaitEnd): void {
     const begin: WaitEnd = (refusal) => {
       if (refusal === null) this.begin(keys)
@@ -403,7 +406,7 @@ export class WorkTicket {
     else this.wait(keys, begin)
   }
 
-  /** Call this when the connection has nothing left to do: its next request has nothing ahead. */
+  /** Call this when the connection becomes idle, so that its next single key does not wait. */
   resetWhenIdle(): void {
     if (this.isWaiting) return
     this.pipeline.resetWhenIdle()
@@ -460,7 +463,9 @@ export class WorkTicket {
     return this.pipeline.isSteady ? own.orLarger(keys) : own
   }
 
-  /** A portion ends when the client outgrows the class that has granted it. */
+  /**
+   * Whether `#portionKeys` covers `keys`. It does not apply once the client is in a larger class.
+   */
   #hasPortion({ rank }: SizeClass, keys: number): boolean {
     return keys <= this.#portionKeys && rank <= (this.#portionClass as SizeClass).rank
   }

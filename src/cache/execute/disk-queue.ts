@@ -13,7 +13,7 @@ import { DISK_CHECK_MS, MAX_QUEUED, MAX_QUEUED_BYTES } from '../options.ts'
 
 interface Waiting {
   readonly bytes: number
-  /** When the write must fail instead, by `Clock.now`. `null`: never. */
+  /** The deadline of the wait, by `Clock.now`, or `null` if it has none. */
   readonly untilMs: number | null
   /** Must begin the write synchronously, or ask `delays` again later. */
   readonly begin: () => void

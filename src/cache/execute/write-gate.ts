@@ -1,6 +1,6 @@
 /**
  * Write gate: decides whether a write may begin at its primary, and holds it until it may. Every
- * write of a client passes it, whichever way it has come. Reads and replication do not.
+ * write of a client passes it, whether it is local or forwarded. Reads and replication do not.
  *
  * A write can wait for three things, in this order:
  *
@@ -23,9 +23,9 @@ import { REPLICA_CHECK_MS } from '../options.ts'
 import { DiskQueue } from './disk-queue.ts'
 import { LargeWrites } from './large-writes.ts'
 
-/** A command, transaction or script. The gate recognises a write that has waited by its object. */
+/** A command, transaction or script. Callers must pass the same object again after a wait. */
 export interface Write {
-  /** Memory is prepared in the replicas of the first slot. */
+  /** The slots of the write. Only the replicas of the first slot free memory for it. */
   readonly slots: readonly number[]
   readonly bytes: number
   readonly ack: AckMode
@@ -33,18 +33,18 @@ export interface Write {
   changedKeys(): readonly Buffer[]
   /** True for a script or transaction that may also change other keys of its slot. */
   readonly mayChangeOthers?: boolean
-  /** True for a commit. The disk has admitted its lock, and must not stop half a transaction. */
+  /** True for a commit. It skips the disk queue, which its request for locks has passed. */
   readonly isCommit?: boolean
 }
 
 export type Delay = 'write-memory' | 'new-replica' | 'disk'
 
 export interface Waiter {
-  /** When the wait for a replica or the disk fails, by `Clock.now`. That for memory never does. */
+  /** The deadline for a replica or the disk, by `Clock.now`. The wait for memory has none. */
   readonly deadlineMs: number
   /** True if the wait for the disk may last beyond the deadline. */
   readonly ignoresDeadline: boolean
-  /** Must ask `delayOf` again, and begin the write synchronously if it has no further delay. */
+  /** Must call `delayOf` again, and begin the write synchronously if the result is `null`. */
   resume(): void
   fail(error: CacheError): void
 }
@@ -66,8 +66,8 @@ export class WriteGate {
   }
 
   /**
-   * The question for hot paths: if true, such a write neither waits nor is refused. If false, it
-   * may still have no delay. Allocates nothing.
+   * A fast check for hot paths. If true, the write neither waits nor is refused. If false, the
+   * caller must do the full check with `refuses` and `delayOf`. Allocates nothing.
    */
   isOpen(slot: number, bytes: number, ack: AckMode): boolean {
     return bytes < MAKE_SPACE_BYTES && this.#disk.isOpen && !this.#needsNewCopy(slot, ack)

@@ -25,7 +25,7 @@ export class PrimaryProgress {
     this.#heardMs = nowMs
   }
 
-  /** Whether the member is still busy with batches from before `sinceMs`. A silent one is not. */
+  /** Whether the member is still executing batches from before `sinceMs`. False if it is silent. */
   isBehind(sinceMs: number, nowMs: number): boolean {
     return this.#executedMs < Math.min(sinceMs, this.#sentMs) && nowMs - this.#heardMs < SILENT_PRIMARY_MS
   }

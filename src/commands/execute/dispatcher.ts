@@ -5,8 +5,8 @@
  * barriers (`overlap.ts`). A barrier waits until the client's earlier commands have been answered,
  * and later commands wait for its reply. So only a barrier may change the state of the connection.
  *
- * `admission.ts` decides whether a client may send a command, and the work limit when it begins.
- * `MultiQueue` holds the commands between MULTI and EXEC.
+ * `admission.ts` decides whether a client may send a command, and the work limit decides when the
+ * command begins. `MultiQueue` holds the commands between MULTI and EXEC.
  */
 
 import type { User } from '../../access/index.ts'

@@ -59,7 +59,7 @@ export class InFlightRequest implements OrderedCommand {
   moreLanes: Lane[] | null = null
   /** The memory of the arguments that the command keeps until it has finished. */
   bytes = 0
-  /** What the command counts for in the work limit. */
+  /** The number of keys that the work limit has charged for the command. */
   workKeys = 0
   startedMs = 0
   /** The reservation of client memory for the reply. Valid until the reply has been written. */

@@ -61,8 +61,8 @@ export interface Output {
   /** Tells the connection to retry the command that could not be started earlier. */
   proceed(): void
   /**
-   * Like `proceed`, when the wait in the work limit has ended. The connection must retry the
-   * command synchronously, unless the request is refused.
+   * Called instead of `proceed` when the wait in the work limit has ended. The connection must
+   * retry the command synchronously, unless the request is refused.
    */
   onAdmission(refusal: CacheError | null): void
 }
@@ -146,7 +146,8 @@ export class Pipeline implements RequestOwner {
 
   /**
    * Whether the work limit admits a command for `keys` now. If not, the client joins a queue, but
-   * only once its earlier commands have finished: until then, they make it look larger than it is.
+   * only once its earlier commands have finished: until then, their keys would put it into too
+   * large a size class.
    */
   requestAdmission(keys: number): boolean {
     if (this.#ticket.admits(keys)) return true

@@ -7,14 +7,14 @@ import { PART_KEYS } from './long-command.ts'
 import { type MultiQueue, NOT_QUEUED } from './multi-queue.ts'
 
 /**
- * What a command without keys counts for, or one that is only queued after MULTI. So the handshake
- * of a client library is less than the one key that never waits.
+ * The cost, in keys, of a command that has no keys or is only queued after MULTI. It is so low that
+ * a client library's whole handshake costs less than one key, and so never waits.
  */
 const LIGHT_KEYS = 1 / 16
-/** A script can do something for each argument, so this many arguments count as a key. */
+/** A script may run a command for each argument, so this many arguments count as one key. */
 const SCRIPT_ARGUMENTS_PER_KEY = 8
 
-/** The commands without keys that go through the keys of all members. */
+/** The commands without keys that iterate over the keys of all members. */
 const FAN_OUTS: ReadonlySet<string> = new Set([
   'keys',
   'scan',
@@ -44,8 +44,8 @@ export function workOf(command: ResolvedCommand | undefined, args: Arguments, qu
 }
 
 /**
- * The keys that a batch of commands counts for if this member executes it at once. Such a command
- * takes about a sixteenth of the time of a forwarded one, and leaves no objects behind.
+ * The cost, in keys, of a batch of commands that this member executes locally and at once. Such a
+ * command takes about a sixteenth of the time of a forwarded one, and leaves no objects behind.
  */
 export function workOfBatch(commands: number): number {
   return 1 + Math.ceil((commands - 1) / 16)

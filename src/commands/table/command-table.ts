@@ -198,7 +198,7 @@ export class UnknownCommandError extends ReplyError {
    * arguments, because they may be user data.
    */
   readonly subject: string
-  /** True if Redis has the command, so that its absence counts as a limit. */
+  /** True if Redis has the command, so that calling it fails with a limit error. */
   readonly isLimit: boolean
 
   constructor(subject: string, isLimit: boolean, details: string = '') {

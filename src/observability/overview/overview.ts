@@ -42,7 +42,7 @@ export interface OverviewInput {
 }
 
 const SHOWN_RANGES = 200
-/** The first slots of a copy say little about its speed: the rest may wait for a member. */
+/** No estimate is made from the first slots of a copy, because the rest may be much slower. */
 const ESTIMATE_AFTER_SHARE = 0.25
 
 export function overviewOf(input: OverviewInput): Overview {

@@ -2,9 +2,10 @@
  * Call limit: bounds the gRPC calls of all connections together. Each call takes memory from its
  * first frame on, before the work limit or any handler can refuse it.
  *
- * While too many calls are open, each connection that begins a further one gets its share as
- * `SETTINGS_MAX_CONCURRENT_STREAMS`. Clients queue the rest. A call that is already on its way is
- * refused by HTTP/2 itself, and the client may repeat it (RFC 9113, sections 5.1.2 and 8.7).
+ * While too many calls are open, a connection that starts another call is limited to its share of
+ * the calls, through `SETTINGS_MAX_CONCURRENT_STREAMS`. Clients queue the rest. A call that is
+ * already on its way is refused by HTTP/2 itself, and the client may repeat it (RFC 9113, sections
+ * 5.1.2 and 8.7).
  */
 import type { Http2Session, ServerHttp2Stream } from 'node:http2'
 import type { ServerInterceptingCall, ServerInterceptor } from '@grpc/grpc-js'
@@ -13,13 +14,13 @@ import { CALL_BYTES } from './call-memory.ts'
 
 /** Maximum number of calls at a time on one connection. Clients queue further calls. */
 export const MAX_CONCURRENT_CALLS = 100
-/** The shares end once at most half of the limit has been in use for this long. */
+/** The limits per connection are lifted once usage has stayed at or below half for this long. */
 const CALM_MS = 2000
 
 /**
- * Returns an interceptor that only observes calls. It must be the first one, which gets the call of
- * grpc-js. The calls take at most about `limitBytes`: one half before the shares apply, and one
- * half in the shares.
+ * Returns an interceptor that only observes calls. It must be the first interceptor, because only
+ * that one gets grpc-js's own call object. The calls take at most about `limitBytes`: half of it
+ * before connections are limited, and half divided among the connections.
  */
 export function callLimitInterceptor(clock: Clock, limitBytes: number, connections: () => number): ServerInterceptor {
   const maxCalls = limitBytes / 2 / CALL_BYTES

@@ -155,7 +155,7 @@ export class CallMemory implements RefusableClient {
     this.#release()
   }
 
-  /** Lets go of the received frames of a large request, because its connection was evicted. */
+  /** Releases the received frames of a large request, because its connection was evicted. */
   dropFrames(): void {
     this.#stream.removeAllListeners('data')
     this.#stream.read(this.#stream.readableLength)

@@ -477,7 +477,8 @@ export class HttpConnection implements FlowConnection, ResponseSink, RefusableCl
     // or a new request.
     if (state !== 'open' || this.#expectsContinue) this.request.keepAlive = false
     // A client that pipelines keeps its connection at any age, because a close would drop the
-    // requests that it has already sent. That shows only once the current request is complete.
+    // requests that it has already sent. Pipelining can be detected only once the current request
+    // is complete.
     if (this.#parser.state === 'complete') {
       if (this.#inputBytes > 0) this.#endMs = Number.POSITIVE_INFINITY
       if (this.#activeMs >= this.#endMs) this.request.keepAlive = false

@@ -42,8 +42,9 @@ import type { HttpRequest } from './wire/request.ts'
  */
 const CHALLENGE = 'Basic realm="Jackdaw", charset="UTF-8"'
 /**
- * The `Retry-After` of a request that is refused because of overload. The refusal is also sent no
- * sooner than that, or clients that ignore the header would keep the member busy with refusals.
+ * The `Retry-After` of a request that is refused because of overload. The refusal itself is delayed
+ * by the same time. Otherwise clients that ignore the header would keep the member busy with
+ * refusals.
  */
 const RETRY_AFTER_S = 1
 const OVERLOAD_CODES: ReadonlySet<ErrorCode> = new Set(['BUSY', 'TOO_MUCH_INPUT'])
@@ -54,7 +55,7 @@ const PUBLIC_NAME =
   'set a password (--password-file or --acl-file), or allow all clients with --protected-mode=off'
 
 /**
- * What a request counts for in the work limit (`requests/work-limit.ts`):
+ * The cost of a request in the work limit (`requests/work-limit.ts`):
  *
  * - `constant`: it uses at most one key, and never waits.
  * - A function returns an upper bound for the keys in the body. The handler is called once the

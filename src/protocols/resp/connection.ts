@@ -123,7 +123,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
    * True while a parsed command cannot start, for example because earlier commands are in progress.
    */
   #commandWaiting = false
-  /** Since when that command has waited for this member, by `Clock.now`. */
+  /** The time at which that command began to wait for this member, by `Clock.now`. */
   #waitingSinceMs = 0
   /** Backpressure: true while execution is stopped because the client does not read its replies. */
   #throttled = false

@@ -193,7 +193,8 @@ export class MemoryPressure {
   get #excessBytes(): number {
     const { capacityBytes, evictsAnyKey } = this.#context.store
     const shareBytes = Math.floor(capacityBytes * SNAPSHOT_EXCESS_SHARE)
-    // A store has one slot. Its copies must take all that scripts have added at the primary.
+    // A store has one slot. Its replicas must accept everything that scripts have written at the
+    // primary.
     return isAnySharded() || evictsAnyKey ? shareBytes : Math.max(shareBytes, MAX_OVERDRAFT_BYTES)
   }
 

@@ -90,10 +90,10 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
   const hasGrown = refuses && withSet.length + absent.length > set.voters
   const rulesOutMajority = !hasVolumes || (hasGrown ? withSet.length > absent.length : 2 * withSet.length >= set.voters)
   // An absent member of the set may have accepted writes alone, if it knew that all others had
-  // stopped. It has certainly done so for a moment if the rest of the set left in order.
+  // stopped. If the rest of the set stopped gracefully, it certainly did so for a moment.
   const isAnyRunning = withSet.some(({ since }) => since === 'running')
   const crashed = withSet.filter(({ since }) => since === 'crashed').length
-  // A member that runs, or a majority that crashed, has never announced a stop.
+  // No stop was announced by a member that still runs, or by a majority that crashed.
   const someDidNotLeave = isAnyRunning || 2 * crashed > set.voters
   const rulesOutLoneWriter =
     areAllHere || (someDidNotLeave && listedCopies.some(({ since }) => since === 'running' || since === 'crashed'))
@@ -188,7 +188,7 @@ export function mayConfirm({ members }: InSyncSet, replicas: readonly string[]):
 
 /**
  * Whether the primary must sync a write to its volume before it confirms the write under this set.
- * If the set lists no replica, a failover goes by that volume alone, and discards partial copies.
+ * If the set lists no replica, a failover relies on that volume alone, and discards partial copies.
  */
 export function mustSync({ members }: InSyncSet): boolean {
   return members.length < 2
