@@ -1,6 +1,8 @@
 /** Tests that need more than Node.js. If the machine lacks it, they are reported as skipped. */
+
 import { spawnSync } from 'node:child_process'
 import { accessSync, constants } from 'node:fs'
+import { networkInterfaces } from 'node:os'
 import { delimiter, resolve } from 'node:path'
 import type { Callback, Test } from 'uvu'
 
@@ -57,4 +59,9 @@ export function skipIf<Context>(reason: string | null, suite: Test<Context>): Su
   if (reason === null) return suite
   const skip = (name: string): void => reportSkip(name, reason)
   return Object.assign(skip, { before() {}, after() {}, run: () => suite.run() })
+}
+
+export function whyNoIPv6(): string | null {
+  const addresses = Object.values(networkInterfaces()).flat()
+  return addresses.some((entry) => entry?.address === '::1') ? null : 'this machine has no IPv6'
 }

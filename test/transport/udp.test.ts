@@ -1,10 +1,10 @@
 /** Packets over real sockets on loopback. */
 import { createSocket } from 'node:dgram'
-import { networkInterfaces } from 'node:os'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { parseAddress } from '../../src/lib/address.ts'
 import { UdpPackets } from '../../src/transport/udp.ts'
+import { skipIf, whyNoIPv6 } from '../support/skip.ts'
 
 const test = suite('udp')
 
@@ -97,33 +97,31 @@ test('an address in use is an error', async () => {
   await Promise.all([a.close(), second.close()])
 })
 
-if (Object.values(networkInterfaces()).every((addresses) => addresses?.every(({ address }) => address !== '::1'))) {
-  test('this machine has no IPv6, so it is not tested', () => {})
-} else {
-  test('IPv6 addresses have brackets', async () => {
-    const [a, b] = [await open('::1'), await open('::1')]
-    try {
-      assert.match(a.address(), /^\[::1\]:\d+$/)
-      assert.is((await received(a, b, Buffer.from('six'))).from, a.address())
-    } finally {
-      await Promise.all([a.close(), b.close()])
-    }
-  })
+const ipv6 = skipIf(whyNoIPv6(), test)
 
-  test('a dual-stack socket can exchange packets with an IPv4 one', async () => {
-    const [both, four] = [await open('::'), await open('127.0.0.1')]
-    try {
-      const { from } = await received(both, four, Buffer.from('to IPv4'))
-      const { port } = parseAddress(both.address()) as { port: number }
-      assert.is(from, `127.0.0.1:${port}`)
-      both.onPacket((packet, sender) => both.send(sender, packet))
-      const responded = new Promise<Buffer>((resolve) => four.onPacket(resolve))
-      four.send(from, Buffer.from('from IPv4'))
-      assert.is(String(await responded), 'from IPv4')
-    } finally {
-      await Promise.all([both.close(), four.close()])
-    }
-  })
-}
+ipv6('IPv6 addresses have brackets', async () => {
+  const [a, b] = [await open('::1'), await open('::1')]
+  try {
+    assert.match(a.address(), /^\[::1\]:\d+$/)
+    assert.is((await received(a, b, Buffer.from('six'))).from, a.address())
+  } finally {
+    await Promise.all([a.close(), b.close()])
+  }
+})
+
+ipv6('a dual-stack socket can exchange packets with an IPv4 one', async () => {
+  const [both, four] = [await open('::'), await open('127.0.0.1')]
+  try {
+    const { from } = await received(both, four, Buffer.from('to IPv4'))
+    const { port } = parseAddress(both.address()) as { port: number }
+    assert.is(from, `127.0.0.1:${port}`)
+    both.onPacket((packet, sender) => both.send(sender, packet))
+    const responded = new Promise<Buffer>((resolve) => four.onPacket(resolve))
+    four.send(from, Buffer.from('from IPv4'))
+    assert.is(String(await responded), 'from IPv4')
+  } finally {
+    await Promise.all([both.close(), four.close()])
+  }
+})
 
 test.run()
