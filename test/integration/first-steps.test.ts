@@ -13,17 +13,21 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Network, whyNoNetwork } from '../support/namespaces.ts'
 import { checkedScript, shellBlocks } from '../support/shell-blocks.ts'
-import { missing, skipIf } from '../support/skip.ts'
+import { findProgram, missing, skipIf } from '../support/skip.ts'
 import { until } from '../support/until.ts'
 
-const test = skipIf(whyNoNetwork() ?? missing('curl', 'redis-cli', 'script'), suite('integration: first steps'))
+const test = skipIf(whyNoNetwork() ?? missing('curl', 'redis-cli', 'script', 'zsh'), suite('integration: first steps'))
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 /** A block with such a command starts the server for the blocks after it. */
 const SERVER = /npm start|npm run cluster/
 
-for (const page of ['README.md', 'docs/start/local.md']) {
-  test(`the commands of ${page} print what the page says`, async () => {
+for (const [page, shell] of [
+  ['README.md', 'bash'],
+  ['README.md', 'zsh'],
+  ['docs/start/local.md', 'bash'],
+] as const) {
+  test(`in ${shell}, the commands of ${page} print what the page says`, async () => {
     const blocks = shellBlocks(page, 'machine')
     assert.ok(blocks.some(({ output }) => output !== ''))
     const network = new Network(1)
@@ -33,7 +37,8 @@ for (const page of ['README.md', 'docs/start/local.md']) {
     try {
       for (const block of blocks) {
         const server = SERVER.exec(block.commands)?.[0]
-        if (server === undefined) await promisify(execFile)(ip, [...bash, checkedScript(block)], { cwd })
+        const script = checkedScript(block, findProgram(shell) as string)
+        if (server === undefined) await promisify(execFile)(ip, [...bash, script], { cwd })
         else {
           await stop()
           const child = spawn(ip, [...bash, server], { cwd, detached: true, stdio: ['ignore', 'pipe', 'pipe'] })

@@ -34,12 +34,13 @@ export function requireFortioSuccess(output: string): void {
 /**
  * Returns a script for bash. It fails if a command fails, or if a terminal does not show exactly
  * the output of the block. `script` provides the terminal: redis-cli prints differently to a pipe.
+ * A block with output runs in `shell`.
  */
-export function checkedScript({ commands, output }: ShellBlock): string {
+export function checkedScript({ commands, output }: ShellBlock, shell: string = '$BASH'): string {
   const script = `set -e\n${commands}`
   if (output === '') return script
   return `set -o pipefail
-SHELL=$BASH script --quiet --return --command ${quoted(script)} /dev/null </dev/null |
+SHELL=${shell} script --quiet --return --command ${quoted(script)} /dev/null </dev/null |
   diff --unified --strip-trailing-cr <(printf %s ${quoted(output)}) - >&2`
 }
 
