@@ -446,8 +446,11 @@ for (const [name, start, request] of [
         for (const { socket } of clients) socket.write('PING\r\n')
         await until(() => clients.every(({ received }) => received.split('PONG').length > pongs), 'the connections')
       }
-      for (const { socket } of clients) socket.end(`${request}PING\r\n`)
-      await until(() => clients.every(({ closed }) => closed), 'the responses')
+      for (const { socket } of clients) socket.write(`${request}PING\r\n`)
+      await until(
+        () => clients.every(({ closed, received }) => closed || received.split('PONG').length > 3),
+        'the responses',
+      )
       assert.is(clients.filter(({ received }) => /OK\s+\+?PONG\s+$/.test(received)).length, clients.length)
     } finally {
       for (const { socket } of clients) socket.destroy()
