@@ -104,7 +104,8 @@ function tablesOf(report: TopReport): string[] {
         clock(row.atMs),
         row.member,
         ...[row.durationMs, row.queueMs, row.forwardMs, row.executeMs, row.replicateMs].map(milliseconds),
-        row.waitedFor,
+        // A member of 0.6.0 does not report it.
+        row.waitedFor ?? '',
       ],
     ),
     refused('REFUSED COMMAND', false),
