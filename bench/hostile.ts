@@ -118,7 +118,7 @@ async function fullPod(limitMib: number, count: number, flags: Flags) {
     const peak = { bytes: 0, socketBytes: 0 }
     const earlierBytes = peakOf(group)
     const sampler = setInterval(() => {
-      const { bytes, socketBytes } = memoryOf(group)
+      const { bytes, socketBytes } = sampleOf(group)
       peak.bytes = Math.max(peak.bytes, startBytes + bytes)
       peak.socketBytes = Math.max(peak.socketBytes, socketBytes)
     }, SAMPLE_MS)
@@ -136,6 +136,16 @@ async function fullPod(limitMib: number, count: number, flags: Flags) {
   }
   const target: Target = { resp: server.port, http: server.httpPort as number, text, grpc, maxClients }
   return Object.assign(cleanup.move(), { server, target, maxMemoryBytes, peakDuring })
+}
+
+/** Returns zeros while the clients of a scene have used up the file descriptors of this process. */
+function sampleOf(group: string): ReturnType<typeof memoryOf> {
+  try {
+    return memoryOf(group)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EMFILE') throw error
+    return { bytes: 0, socketBytes: 0 }
+  }
 }
 
 function timeout(ms: number): AbortSignal {
