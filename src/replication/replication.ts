@@ -378,6 +378,10 @@ export class Replication {
   }
 
   /** Members that cannot be reached but may still serve their slots. */
+  lacksQuorum(others: Iterable<string>): boolean {
+    return this.#lease.lacksQuorum(others)
+  }
+
   unreachableMembers(): readonly string[] {
     return this.#context.members.unreachable()
   }

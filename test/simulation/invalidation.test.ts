@@ -269,4 +269,22 @@ test('tag: observers hear of each key once, or get a reset if the members take t
   run.close()
 })
 
+test('a store that has just lost its majority does not confirm an invalidation, unlike after one crash', () => {
+  for (const [killed, expected] of [
+    [1, null],
+    [2, 'NOT_CONFIRMED'],
+  ] as const) {
+    const run = cluster({ nodes: 3, seed: 1, replicas: 2, node: { partition: 'refuse' } })
+    run.startAll()
+    run.untilReady()
+    run.clock.advance(5000)
+    for (let i = 1; i <= killed; i++) run.kill(`jackdaw-${i}`)
+    const codes: unknown[] = []
+    run.instance('jackdaw-0').node.cache.invalidate(GROUPS.tag('k'), (error) => codes.push(error?.code ?? null))
+    run.runUntil(() => codes.length > 0, 10_000, 'the answer')
+    assert.equal(codes, [expected])
+    run.close()
+  }
+})
+
 test.run()

@@ -314,7 +314,10 @@ export class ClusterCommands implements Cluster {
     const names = this.#context.ownership.otherMembers()
     this.#calls.callAll(names, call, request, ASK_MS, (told) => {
       const result = { unreached: [...new Set([...unreached, ...names.filter((name) => !told.has(name))])] }
-      this.sync((error) => (error === null ? done(null, result) : done(error, null)))
+      // A store refuses writes only a moment after it has lost its majority.
+      if (result.unreached.length > told.size && this.#context.ownership.lacksQuorum(told.keys()))
+        done(new CacheError('NOT_CONFIRMED', 'executed here, but no majority of the members has confirmed it'), null)
+      else this.sync((error) => (error === null ? done(null, result) : done(error, null)))
     })
   }
 

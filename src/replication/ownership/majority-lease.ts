@@ -129,6 +129,11 @@ export class MajorityLease {
     return quorumUntilMs(this.#voters, votes) > clock.now()
   }
 
+  /** Whether a quorum is needed, and this member and `others` are none. */
+  lacksQuorum(others: Iterable<string>): boolean {
+    return this.#isNeeded && !this.isQuorum(others)
+  }
+
   /** Whether the electorate contains only this member. Always false in a cache. O(1). */
   get isOnlyVoter(): boolean {
     return this.#voters?.isLoaded === true && this.#voters.byName.size === 1
