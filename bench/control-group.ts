@@ -12,7 +12,7 @@ export function limitMemory(server: ServerProcess, limitBytes: number): string {
   const bytes = limitBytes - server.anonymousBytes()
   // Version 1 counts sockets only if they have a limit of their own.
   const v1 = { 'memory.limit_in_bytes': bytes, 'memory.kmem.tcp.limit_in_bytes': 2 ** 36 }
-  const group = joinGroup('memory', server.pid, IS_V2 ? { 'memory.max': bytes } : v1)
+  const group = joinGroup(server.pid, IS_V2 ? { 'memory.max': bytes } : v1)
   if (group === null) throw new Error('needs root, and control groups')
   return group
 }
@@ -34,8 +34,8 @@ export function peakOf(group: string): number {
  * Moves a process into a new group with these settings. Returns the folder of the group, or `null`
  * if this machine does not allow it.
  */
-export function joinGroup(controller: 'cpu' | 'memory', pid: number, settings: Record<string, number>): string | null {
-  const root = IS_V2 ? '/sys/fs/cgroup' : `/sys/fs/cgroup/${controller}`
+function joinGroup(pid: number, settings: Record<string, number>): string | null {
+  const root = IS_V2 ? '/sys/fs/cgroup' : '/sys/fs/cgroup/memory'
   const group = `${root}/${PREFIX}${pid}`
   try {
     removeStaleGroups(root)

@@ -21,8 +21,8 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { formatVersion } from '../src/model/version.ts'
-import { LUA, TYPES } from './command-cases.ts'
 import { casesOf, checkCases, expand, mostRepetitions } from './largest/cases.ts'
+import { LUA, TYPES } from './largest/light-cases.ts'
 import { Pod } from './largest/pods.ts'
 import { waitAtValkey } from './largest/rival.ts'
 import { largestDump, largestValue, type Shape, shapesOf } from './largest/values.ts'
@@ -178,7 +178,7 @@ async function findPrimary(): Promise<void> {
 }
 
 function smallValues({ type }: Shape): string[] {
-  return [...(TYPES[type]?.fill(1) ?? []), 'COPY K {1}S', 'COPY K S']
+  return [...(TYPES[type]?.create ?? []), 'COPY K {1}S', 'COPY K S']
 }
 
 /** Whether a wait is under twice that at Valkey. */

@@ -32,8 +32,6 @@ export interface HttpLoad {
   readonly path: string
   /** A file with one path per line, used in turn instead of `path`. See paths.lua. */
   readonly pathsFile?: string
-  /** Lines such as `Accept: text/plain`. */
-  readonly headers?: readonly string[]
   readonly seconds: number
   readonly connections: number
 }
@@ -73,7 +71,7 @@ export async function loadScript({ port }: ServerProcess, script: string): Promi
 }
 
 export async function wrk(server: Pick<ServerProcess, 'port' | 'cpuMicros'>, load: HttpLoad): Promise<Sample> {
-  const { path, pathsFile, headers = [], seconds, connections } = load
+  const { path, pathsFile, seconds, connections } = load
   const script = pathsFile === undefined ? [] : ['-s', PATHS_SCRIPT]
   const args = [
     '-t1',
@@ -81,7 +79,6 @@ export async function wrk(server: Pick<ServerProcess, 'port' | 'cpuMicros'>, loa
     `-d${seconds}s`,
     '--latency',
     ...script,
-    ...headers.flatMap((header) => ['-H', header]),
     `http://${HOST}:${server.port}${path}`,
   ]
   if (pathsFile !== undefined) args.push('--', pathsFile)

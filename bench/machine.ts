@@ -3,7 +3,7 @@
  */
 import { spawnSync } from 'node:child_process'
 import { accessSync, constants, readFileSync } from 'node:fs'
-import { availableParallelism, cpus, release } from 'node:os'
+import { availableParallelism, cpus } from 'node:os'
 import { join } from 'node:path'
 
 export const HOST = '127.0.0.1'
@@ -19,25 +19,15 @@ interface ProgramRow {
   readonly version: RegExp
 }
 
-export type Program =
-  | 'redis-benchmark'
-  | 'valkey-server'
-  | 'faketime'
-  | 'memcached'
-  | 'nginx'
-  | 'wrk'
-  | 'go'
-  | 'chromium'
+export type Program = 'redis-benchmark' | 'valkey-server' | 'memcached' | 'nginx' | 'wrk' | 'go'
 
 const PROGRAMS: Readonly<Record<Program, ProgramRow>> = {
   'redis-benchmark': { package: 'redis-tools', versionFlag: '--version', version: /redis-benchmark (\S+)/ },
   'valkey-server': { package: 'valkey-server', versionFlag: '--version', version: /v=(\S+)/ },
-  faketime: { package: 'faketime', versionFlag: '--version', version: /Version (\S+)/ },
   memcached: { package: 'memcached', versionFlag: '--version', version: /memcached (\S+)/ },
   nginx: { package: 'nginx-light', versionFlag: '-v', version: /nginx\/(\S+)/ },
   wrk: { package: 'wrk', versionFlag: '-v', version: /wrk (?:debian\/)?(\S+)/ },
   go: { package: 'golang-go', versionFlag: 'version', version: /go version go(\S+)/ },
-  chromium: { package: 'chromium', versionFlag: '--version', version: /Chromium (\S+)/ },
 }
 
 /** Debian installs servers here. The PATH of normal users may not contain these folders. */
@@ -72,15 +62,6 @@ export function missingMessage(name: Program): string {
   return `${name} is not installed (Debian package ${PROGRAMS[name].package})`
 }
 
-/** The variables, as `NAME=value`, with which the clocks of a program run faster by `factor`. */
-export function fasterClock(factor: number): string[] {
-  // `faketime` itself would remain as the parent of the program.
-  const { stdout } = spawnSync(programPath('faketime'), ['-m', '-f', '+0', 'printenv', 'LD_PRELOAD'], {
-    encoding: 'utf8',
-  })
-  return [`LD_PRELOAD=${stdout.trim()}`, `FAKETIME=+0 x${factor.toFixed(1)}`]
-}
-
 /** Returns names and versions of the installed programs. */
 export function describePrograms(programs: readonly Program[]): string {
   const known = programs.filter(isInstalled)
@@ -96,21 +77,12 @@ function versionOf(name: Program): string {
 
 export function describeMachine(): string {
   const model = cpus()[0]?.model.trim() ?? 'unknown CPU'
-  return `${model}, ${cpus().length} cores, Linux ${release()}${distribution()}, Node ${process.version}`
+  return `${model}, ${cpus().length} cores, Node.js ${process.versions.node}`
 }
 
 /** The time for which the host has kept this virtual machine waiting, in ms of all cores. */
 export function stolenMs(): number {
   return 10 * Number(readFileSync('/proc/stat', 'utf8').split(/\s+/)[8])
-}
-
-function distribution(): string {
-  try {
-    const name = /^PRETTY_NAME="?([^"\n]*)/m.exec(readFileSync('/etc/os-release', 'utf8'))?.[1]
-    return name === undefined ? '' : ` (${name})`
-  } catch {
-    return ''
-  }
 }
 
 /** Returns why benchmarks cannot run on this machine, or `null`. */

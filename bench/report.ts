@@ -24,40 +24,8 @@ function tableText(head: Section['head'], rows: Section['rows']): string {
   return [line(head), `|${'---|'.repeat(head.length)}`, ...rows.map(line)].join('\n')
 }
 
-/** Prints a Markdown table. A row is one figure, or an object with a figure for each column. */
-export function printTable(figures: Readonly<Record<string, number | object>>): void {
-  const rows = Object.entries(figures).map(([name, row]) => ({
-    name,
-    cells: new Map(Object.entries(typeof row === 'number' ? { measured: row } : row)),
-  }))
-  const columns = [...new Set(rows.flatMap(({ cells }) => [...cells.keys()]))]
-  const body = rows.map(({ name, cells }) => [name, ...columns.map((column) => String(cells.get(column) ?? NOTHING))])
-  console.log(tableText(['', ...columns], body))
-}
-
-/**
- * Parses the only Markdown table in a text: header and rows. Throws if there is none, or if the
- * number of cells varies.
- */
-export function parseTable(text: string): [string[], ...string[][]] {
-  const rows = text
-    .split('\n')
-    .filter((line) => line.startsWith('|') && !/^\|[-|\s]+\|$/.test(line))
-    .map((line) =>
-      line
-        .trim()
-        .replace(/^\||\|$/g, '')
-        .split('|')
-        .map((cell) => cell.trim()),
-    )
-  const [head, ...body] = rows
-  if (head === undefined || body.length === 0 || body.some((row) => row.length !== head.length))
-    throw new Error(`no table in: ${text.trim()}`)
-  return [head, ...body]
-}
-
 /** Breaks lines at spaces, so that they have at most 100 columns. */
-export function wrapped(text: string): string {
+function wrapped(text: string): string {
   return text.replace(/(?=.{101})(.{1,100}) /g, '$1\n')
 }
 

@@ -30,7 +30,6 @@ export interface Subject {
 }
 
 const START_MS = 30_000
-/** More frequent probes would slow the start of a server with a CPU limit. */
 const ASK_AGAIN_MS = 200
 /** The unit of times in /proc is 10 ms on every architecture. */
 const TICK_MICROS = 10_000
@@ -134,11 +133,6 @@ export class ServerProcess {
       since = performance.now()
     }
     return this.residentBytes()
-  }
-
-  async stop(signal: NodeJS.Signals): Promise<void> {
-    process.kill(this.pid, signal)
-    await this.#child.ended()
   }
 
   async end(): Promise<void> {

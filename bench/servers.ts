@@ -23,11 +23,11 @@ export type Flags = Readonly<Record<string, string | number>>
 type MemberPorts = [http: number, resp: number, admin: number]
 
 /** `client` selects the measured protocol. The other protocol servers also listen. */
-export function jackdaw(client: 'resp' | 'http', maxMemoryMib: number = MAX_MEMORY_MIB): Subject {
+export function jackdaw(client: 'resp' | 'http'): Subject {
   return {
     name: 'Jackdaw',
     async start() {
-      const flags = { 'max-memory-bytes': `${maxMemoryMib}MiB` }
+      const flags = { 'max-memory-bytes': `${MAX_MEMORY_MIB}MiB` }
       return startMember(client, (await freePorts(3)) as MemberPorts, flags)
     },
   }
@@ -43,8 +43,6 @@ export interface MemberPlan {
   readonly nodeFlags?: readonly string[]
   /** The program. Default: the source. */
   readonly main?: string
-  /** Gets the ports that the members use among themselves, before they start. */
-  readonly onPorts?: (ports: readonly number[]) => void
 }
 
 /** The members of a cluster. Their `port` is that of RESP. */
@@ -53,7 +51,6 @@ export async function jackdawMembers(count: number, flags: Flags, plan: MemberPl
   const ports = await freePorts(5 * count)
   const gossip = ports.splice(0, count)
   const peer = ports.splice(0, count)
-  plan.onPorts?.([...gossip, ...peer])
   const seeds = gossip.map((port, i) => `jackdaw-${i}=${HOST}:${port}`).join(',')
   return Promise.all(
     gossip.map((port, i) => {
@@ -112,12 +109,7 @@ function startMember(
   })
 }
 
-/** With a limit, Valkey evicts like Jackdaw. */
-export function valkeyServer(
-  maxMemoryMib: number = 0,
-  isPersistent: boolean = false,
-  flags: readonly string[] = [],
-): Subject {
+export function valkeyServer(isPersistent: boolean = false, flags: readonly string[] = []): Subject {
   return {
     name: isPersistent ? 'valkey-server, on disk' : 'valkey-server',
     async start() {
@@ -136,10 +128,6 @@ export function valkeyServer(
           isPersistent ? 'yes' : 'no',
           '--dir',
           temporaryFolder('valkey'),
-          '--maxmemory',
-          `${maxMemoryMib}mb`,
-          '--maxmemory-policy',
-          'allkeys-lru',
           ...flags,
         ],
         port,
@@ -149,8 +137,8 @@ export function valkeyServer(
 }
 
 export async function replicatedValkey(): Promise<[primary: ServerProcess, replica: ServerProcess]> {
-  const primary = await valkeyServer(0, false, ['--repl-diskless-sync-delay', '0']).start()
-  return [primary, await valkeyServer(0, false, ['--replicaof', HOST, String(primary.port)]).start()]
+  const primary = await valkeyServer(false, ['--repl-diskless-sync-delay', '0']).start()
+  return [primary, await valkeyServer(false, ['--replicaof', HOST, String(primary.port)]).start()]
 }
 
 export function memcached(): Subject {

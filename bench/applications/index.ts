@@ -39,7 +39,7 @@ export async function measureApplications({ rounds, quick }: Plan): Promise<Sect
     await using pods = await Pods.start(3, DEFAULT_STORE_MIB, { isPersistent: isDurable }, { profile })
     await using rivals = new AsyncDisposableStack()
     const startValkey = async (...flags: string[]): Promise<ServerProcess> => {
-      const server = rivals.adopt(await valkeyServer(0, isDurable, flags).start(), (one) => one.end())
+      const server = rivals.adopt(await valkeyServer(isDurable, flags).start(), (one) => one.end())
       server.moveTo(BOTH_CORES)
       return server
     }

@@ -1,6 +1,6 @@
 /**
  * The cases of `largest-values.ts` that make the most work. They add to those of
- * `command-cases.ts`, whose notation they extend:
+ * `light-cases.ts`, whose notation they extend:
  *
  * - `L` is a second key with the value of `K`, and `DUMPED` is the largest dump of such a value.
  * - Words in parentheses are repeated as often as a request allows. In them, `#` counts from 1, `@`
@@ -10,7 +10,7 @@
  */
 import { MAX_ARGUMENTS } from '../../src/commands/arguments.ts'
 import { COMMANDS } from '../../src/commands/table/command-list.ts'
-import { checkCoverage, list, TYPES } from '../command-cases.ts'
+import { checkCoverage, list, TYPES } from './light-cases.ts'
 import { type Item, REQUEST_BYTES, type Shape, shapesOf } from './values.ts'
 
 /** The limit of `commands/execute/admission.ts`, for scripts and atomic commands. */
@@ -62,7 +62,7 @@ export function casesOf({ type, share }: Shape): string[] {
   const heavy = list(HEAVY[type] as string)
   if (share !== undefined) return heavy.filter((text) => /SORT K|UNION|INTERSTORE/.test(text))
   const light = TYPES[type]?.cases ?? []
-  return [...light.map((text) => text.replaceAll('K#', 'K')).filter((text) => !heavy.includes(`!${text}`)), ...heavy]
+  return [...light.filter((text) => !heavy.includes(`!${text}`)), ...heavy]
 }
 
 /** Throws unless each command has a case, and a heavy one if it takes a list, count or range. */

@@ -5,9 +5,9 @@ import { connect } from 'node:net'
 import { Worker } from 'node:worker_threads'
 import { RawClient } from '../../test/support/raw-resp.ts'
 import { limitMemory, removeGroup } from '../control-group.ts'
-import type { LongestWait } from '../longest-wait-probe.ts'
 import { HOST } from '../machine.ts'
 import type { ServerProcess } from '../server-process.ts'
+import type { LongestWait } from './longest-wait-probe.ts'
 
 const LAST = 'the last reply'
 const SAMPLE_MS = 25
@@ -30,7 +30,7 @@ export class Pod {
     this.#limitBytes = limitBytes
     this.#group = group
     const workerData = { port: server.port, pid: server.pid, intervalMs: SAMPLE_MS }
-    this.#probe = new Worker(new URL('../longest-wait-probe.ts', import.meta.url), { workerData }).on('error', () => {})
+    this.#probe = new Worker(new URL('./longest-wait-probe.ts', import.meta.url), { workerData }).on('error', () => {})
     this.#sampler = setInterval(() => {
       if (existsSync(`/proc/${server.pid}`)) this.#peakBytes = Math.max(this.#peakBytes, server.anonymousBytes() || 0)
     }, SAMPLE_MS)

@@ -16,7 +16,7 @@ export async function waitAtValkey(
   keys: readonly string[],
   commands: Commands,
 ): Promise<number> {
-  const pod = await Pod.of(await valkeyServer(0, true).start(), null)
+  const pod = await Pod.of(await valkeyServer(true).start(), null)
   const dumped = keys.length === 0 ? '' : dumpValue(largestValue(shape, 1)).toString('latin1')
   await pod.send([...prepare, ...keys.map((key) => ['RESTORE', key, '0', dumped, 'REPLACE'])])
   await pod.measure()

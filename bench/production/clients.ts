@@ -25,15 +25,15 @@ export interface Responses {
   readonly text: string
 }
 
-export const keyOf = (i: number): string => `key:${String(i).padStart(12, '0')}`
+const keyOf = (i: number): string => `key:${String(i).padStart(12, '0')}`
 const setOf = (i: number): string[] => ['SET', keyOf(i), VALUE, 'EX', '86400']
 
-export function connect({ port }: ServerProcess): Promise<RawClient> {
+function connect({ port }: ServerProcess): Promise<RawClient> {
   return RawClient.connect({ host: HOST, port }, ANSWER_MS)
 }
 
 /** Sends a pipeline and returns its last reply. Rejects if any reply is an error. */
-export async function send(line: RawClient, ...commands: string[][]): Promise<string> {
+async function send(line: RawClient, ...commands: string[][]): Promise<string> {
   const replies = (await line.exchange([Buffer.concat(commands.map(encodeCommand))], commands.length)).map(String)
   const error = replies.find((reply) => reply.startsWith('-'))
   if (error !== undefined) throw new Error(error.trim())
@@ -67,20 +67,15 @@ export function cacheAside(keys: number): Request {
 }
 
 interface Client {
-  readonly number: number
-  server: ServerProcess | null
+  readonly server: ServerProcess
   line: RawClient | null
 }
 
 export class Clients implements Disposable {
-  /** The servers that get requests, like the endpoints of a Service. */
-  servers: readonly ServerProcess[]
-  /** The share of requests after which a client closes its connection. */
-  churn = 0
   readonly #request: Request
   readonly #random = new SeededRandom(1)
-  readonly #all: Client[] = Array.from({ length: CONNECTIONS }, (_, number) => ({ number, server: null, line: null }))
-  readonly #idle = [...this.#all]
+  readonly #all: Client[]
+  readonly #idle: Client[]
   /** When each request that waits for a client was due. */
   readonly #dueMs: number[] = []
   readonly #micros = createHistogram()
@@ -88,7 +83,11 @@ export class Clients implements Disposable {
   #timer: NodeJS.Timeout
 
   constructor(servers: readonly ServerProcess[], perSecond: number, request: Request) {
-    this.servers = servers
+    this.#all = Array.from({ length: CONNECTIONS }, (_, i) => ({
+      server: servers[i % servers.length] as ServerProcess,
+      line: null,
+    }))
+    this.#idle = [...this.#all]
     this.#request = request
     let nextMs = performance.now()
     const tick = (): void => {
@@ -125,11 +124,8 @@ export class Clients implements Disposable {
 
   async #work(client: Client): Promise<void> {
     for (let dueMs = this.#dueMs.shift(); dueMs !== undefined; dueMs = this.#dueMs.shift()) {
-      const server = this.servers[client.number % this.servers.length] as ServerProcess
-      if (server !== client.server || this.#random.next() < this.churn) disconnect(client)
-      client.server = server
       try {
-        client.line ??= await connect(server)
+        client.line ??= await connect(client.server)
         await this.#request(client.line, this.#random)
       } catch (error) {
         this.#failures.push((error as Error).message)

@@ -1,7 +1,4 @@
-/**
- * A cluster in which most members have no copy of a given slot. `npm run bench:scale` runs the
- * same steps with 100 members and all slots, and measures their CPU time.
- */
+/** A cluster in which most members have no copy of a given slot. */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

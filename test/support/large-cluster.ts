@@ -1,7 +1,6 @@
 /**
  * The life of a simulated cluster of any size: a start of all members at once, idle time, a crash
- * and a rolling update. Each step asserts that nothing is lost, and returns its figure. Times are
- * virtual. `bench/scale.ts` adds the figures of the real machine.
+ * and a rolling update. Each step asserts that nothing is lost.
  */
 import assert from 'node:assert/strict'
 import { SLOT_COUNT } from '../../src/model/slot.ts'
@@ -23,12 +22,9 @@ export class LargeCluster {
     this.run = cluster({ nodes: members, seed })
   }
 
-  /** Returns the time until all members are ready, in ms. */
-  start(): number {
-    return this.#timed(() => {
-      this.run.startAll()
-      this.run.untilReady()
-    })
+  start(): void {
+    this.run.startAll()
+    this.run.untilReady()
   }
 
   /** Returns the messages and packets that the busiest member receives in a second. */
@@ -41,11 +37,8 @@ export class LargeCluster {
     return Math.max(...received.values()) / IDLE_SECONDS
   }
 
-  /**
-   * Kills a member whose writes have been replicated, and starts it again later. Returns the time
-   * until all members know the new owners of its slots, in ms.
-   */
-  failOver(): number {
+  /** Kills a member whose writes have been replicated, and starts it again later. */
+  failOver(): void {
     const { run } = this
     const workload = this.#load(2)
     // About 100 keys for each member.
@@ -59,11 +52,10 @@ export class LargeCluster {
     const others = [...run.instances.values()].map((other) => other.node.internals.replication)
     const isRouted = (): boolean =>
       others.every((other) => slots.every((slot) => ![null, CRASHED].includes(other.route(slot))))
-    const failoverMs = this.#timed(() => run.runUntil(isRouted, 60_000, 'the failover', 50))
+    run.runUntil(isRouted, 60_000, 'the failover', 50)
     this.#assertComplete(workload)
     run.start(CRASHED)
     run.untilReady()
-    return failoverMs
   }
 
   /** Replaces the last `count` members in turn, under load. No pause follows a start. */
@@ -102,11 +94,5 @@ export class LargeCluster {
     assert.equal(workload.missing(), 0, 'acknowledged writes are missing')
     assert.deepEqual([...workload.errors], [])
     assert.deepEqual(workload.violations.slice(0, 10), [])
-  }
-
-  #timed(step: () => void): number {
-    const beganMs = this.run.clock.now()
-    step()
-    return this.run.clock.now() - beganMs
   }
 }

@@ -1,7 +1,7 @@
 // A rival for the HTTP figures: JSON values in a map behind a lock, over net/http, as one would write it on an afternoon.
 //
 // GET /get/{key} answers the value with the headers that Jackdaw's answer has (net/http adds Date and Content-Length);
-// POST /set takes a JSON object of pairs. GET /search uses a sorted slice of the keys, and GET / encodes the map.
+// POST /set takes a JSON object of pairs.
 // The one argument is the address to listen on.
 package main
 
@@ -10,7 +10,6 @@ import (
 	"log"
 	"net/http"
 	"os"
-	"sort"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,7 +18,6 @@ import (
 type store struct {
 	mutex  sync.RWMutex
 	values map[string]json.RawMessage
-	sorted []string
 }
 
 func (s *store) get(response http.ResponseWriter, request *http.Request) {
@@ -52,48 +50,12 @@ func (s *store) set(response http.ResponseWriter, request *http.Request) {
 		return
 	}
 	s.mutex.Lock()
-	before := len(s.sorted)
 	for key, value := range pairs {
-		if _, found := s.values[key]; !found {
-			s.sorted = append(s.sorted, key)
-		}
 		s.values[key] = value
-	}
-	if len(s.sorted) > before {
-		sort.Strings(s.sorted)
 	}
 	s.mutex.Unlock()
 	response.Header().Set("Content-Type", "application/json; charset=utf-8")
 	response.Write([]byte(`{"set":` + strconv.Itoa(len(pairs)) + `}`))
-}
-
-func (s *store) search(response http.ResponseWriter, request *http.Request) {
-	query := request.URL.Query()
-	prefix, suffix := query.Get("prefix"), query.Get("suffix")
-	limit, _ := strconv.Atoi(query.Get("limit"))
-	keys := []string{}
-	s.mutex.RLock()
-	for _, key := range s.sorted[sort.SearchStrings(s.sorted, prefix):] {
-		if !strings.HasPrefix(key, prefix) || (limit > 0 && len(keys) == limit) {
-			break
-		}
-		if strings.HasSuffix(key, suffix) {
-			keys = append(keys, key)
-		}
-	}
-	s.mutex.RUnlock()
-	sendJSON(response, keys)
-}
-
-func (s *store) all(response http.ResponseWriter, _ *http.Request) {
-	s.mutex.RLock()
-	defer s.mutex.RUnlock()
-	sendJSON(response, s.values)
-}
-
-func sendJSON(response http.ResponseWriter, value any) {
-	response.Header().Set("Content-Type", "application/json; charset=utf-8")
-	json.NewEncoder(response).Encode(value)
 }
 
 func main() {
@@ -101,7 +63,5 @@ func main() {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/get/", s.get)
 	mux.HandleFunc("/set", s.set)
-	mux.HandleFunc("/search", s.search)
-	mux.HandleFunc("/", s.all)
 	log.Fatal(http.ListenAndServe(os.Args[1], mux))
 }

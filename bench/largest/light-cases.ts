@@ -1,26 +1,17 @@
 /**
- * The cases of `commands.ts` and `largest-values.ts`: at least one for each command that has a key.
+ * The cases of `largest-values.ts`: at least one for each command that has a key.
  *
  * In a case, `K` is the key with the measured value, `S` has one item of the same type, and `T` is
- * missing at first. `#` counts the repetitions, and `K#` is a fresh copy of the value for each.
+ * missing at first. `#` counts the repetitions.
  * Commands after a semicolon undo the change, and are measured with it.
  */
-import type { CommandRow } from '../src/commands/table/command.ts'
-import { COMMANDS } from '../src/commands/table/command-list.ts'
+import type { CommandRow } from '../../src/commands/table/command.ts'
+import { COMMANDS } from '../../src/commands/table/command-list.ts'
 
 export interface ValueType {
-  /** The commands that create `K` with about this many bytes. */
-  readonly fill: (bytes: number) => string[]
+  /** The commands that create `K` with the one item `m`. */
+  readonly create: readonly string[]
   readonly cases: readonly string[]
-}
-
-const ITEM_BYTES = 100
-const PADDING = 'x'.repeat(ITEM_BYTES - 6)
-
-/** The first item is `m`. */
-function items(command: (item: string, i: number) => string): ValueType['fill'] {
-  return (bytes) =>
-    Array.from({ length: Math.ceil(bytes / ITEM_BYTES) }, (_, i) => command(i === 0 ? 'm' : `n${i}${PADDING}`, i))
 }
 
 /** Throws if a command of the table has a key and `needsCase`, but is in none of the cases. */
@@ -42,43 +33,42 @@ export const LUA = "return(redis.call('STRLEN',KEYS[1]))"
 
 export const TYPES: Readonly<Record<string, ValueType>> = {
   string: {
-    fill: (bytes) => [`SET K ${'x'.repeat(bytes)}`],
+    create: ['SET K x'],
     cases: list(`
-      GET K, MGET K, GETEX K EX 999, GETSET K# v, GETDEL K#, DUMP K, LCS K S LEN
-      SET K# v, SETEX K# 999 v, PSETEX K# 999999 v, MSET K# v, SETNX K v, MSETNX K v, DELIFEQ K v
+      GET K, MGET K, GETEX K EX 999, GETSET K v, GETDEL K, DUMP K, LCS K S LEN
+      SET K v, SETEX K 999 v, PSETEX K 999999 v, MSET K v, SETNX K v, MSETNX K v, DELIFEQ K v
       DELEX K IFEQ v
       STRLEN K, APPEND K abcdefgh, SETRANGE K 500 #, GETRANGE K 500 510, SUBSTR K 500 510
       SETBIT K 500 1; SETBIT K 500 0, GETBIT K 500, BITCOUNT K 500 510, BITCOUNT K, BITPOS K 1
       BITFIELD K INCRBY u16 500 1, BITFIELD_RO K GET u16 500, BITOP OR T K S
       INCR T, DECR T, INCRBY T 2, DECRBY T 2, INCRBYFLOAT T 0.5, INCREX T
-      DEL K#, UNLINK K#, DELETE K#, EXISTS K, TOUCH K, TYPE K, WATCH K; UNWATCH
+      DEL K, UNLINK K, DELETE K, EXISTS K, TOUCH K, TYPE K, WATCH K; UNWATCH
       RENAME K T; RENAME T K, RENAMENX K T; RENAMENX T K, COPY K T REPLACE
-      MOVE K 1; SELECT 1; MOVE K 0; SELECT 0, RESTORE K# 0 PAYLOAD REPLACE
+      MOVE K 1; SELECT 1; MOVE K 0; SELECT 0, RESTORE K 0 PAYLOAD REPLACE
       EXPIRE K 999, PEXPIRE K 999999, EXPIREAT K 9999999999, PEXPIREAT K 9999999999999
       PERSIST K; EXPIRE K 999, TTL K, PTTL K, EXPIRETIME K, PEXPIRETIME K
       OBJECT ENCODING K, OBJECT FREQ K, OBJECT IDLETIME K, OBJECT REFCOUNT K, MEMORY USAGE K
       EVAL LUA 1 K, EVAL_RO LUA 1 K, EVALSHA SHA 1 K, EVALSHA_RO SHA 1 K
-      MULTI; SETRANGE K 500 #; EXEC, GETENTRY K, SETJSON K# 1, DELIFVERSION K VERSION, EXPLAIN K
+      MULTI; SETRANGE K 500 #; EXEC, GETENTRY K, SETJSON K 1, DELIFVERSION K VERSION, EXPLAIN K
       GETLEASE K 1000, BGETLEASE K 1000 1, DELLEASE K VERSION`),
   },
-  // A HyperLogLog has at most 12 kB. The small one is sparse.
   HyperLogLog: {
-    fill: items((_, i) => `PFADD K m ${i}`),
+    create: ['PFADD K m 0'],
     cases: list('PFADD K m, PFADD K new#, PFCOUNT K, PFMERGE K S'),
   },
   hash: {
-    fill: items((item) => `HSET K ${item} 1`),
+    create: ['HSET K m 1'],
     cases: list(`
       HSET K m #, HMSET K m #, HSETNX K m 1, HGET K m, HMGET K m, HDEL K m; HSET K m 1, HLEN K
       HGETALL K, HKEYS K, HVALS K, HRANDFIELD K, HSCAN K 0, HINCRBY K m 1, HINCRBYFLOAT K m 0.5
       PERSIST K; EXPIRE K 999, OBJECT ENCODING K`),
   },
   'long field': {
-    fill: (bytes) => [`HSET K m ${'x'.repeat(bytes)}`],
+    create: ['HSET K m x'],
     cases: list('HEXISTS K m, HSTRLEN K m, HINCRBY K n 1'),
   },
   list: {
-    fill: items((item) => `RPUSH K ${item}`),
+    create: ['RPUSH K m'],
     cases: list(`
       LPUSH K v; LPOP K, RPUSH K v; RPOP K, LPUSHX K v; LTRIM K 1 -1, RPUSHX K v; BRPOP K 1
       LLEN K, LINDEX K -2, LRANGE K 0 2, LSET K -2 v, LINSERT K BEFORE m v; LREM K 1 v, LPOS K m
@@ -87,14 +77,14 @@ export const TYPES: Readonly<Record<string, ValueType>> = {
       SORT K ALPHA LIMIT 0 1, SORT_RO K BY nosort LIMIT 0 1`),
   },
   set: {
-    fill: items((item) => `SADD K ${item}`),
+    create: ['SADD K m'],
     cases: list(`
       SADD K v; SREM K v, SISMEMBER K m, SMISMEMBER K m, SMEMBERS K, SCARD K, SPOP K; SADD K v#
       SRANDMEMBER K, SSCAN K 0, SINTER K S, SINTERCARD 2 K S, SINTERSTORE T K S, SUNION K S
       SUNIONSTORE T K S, SDIFF S K, SDIFFSTORE T S K, SMOVE K T m; SMOVE T K m`),
   },
   'sorted set': {
-    fill: items((item) => `ZADD K ${item === 'm' ? 0 : 1} ${item}`),
+    create: ['ZADD K 0 m'],
     cases: list(`
       ZADD K 1 v; ZREM K v, ZINCRBY K 1 m, ZSCORE K m, ZMSCORE K m, ZRANK K m, ZREVRANK K m
       ZCARD K, ZPOPMIN K; ZADD K 0 m, ZPOPMAX K; ZADD K 2 v, ZRANDMEMBER K, ZSCAN K 0
@@ -107,11 +97,7 @@ export const TYPES: Readonly<Record<string, ValueType>> = {
       BZMPOP 1 1 K MIN; ZADD K 0 m`),
   },
   stream: {
-    fill: (bytes) => [
-      ...items((item, i) => `XADD K 1-${i} f ${item}`)(bytes),
-      'XGROUP CREATE K g 0',
-      'XREADGROUP GROUP g m COUNT 5 STREAMS K >',
-    ],
+    create: ['XADD K 1-0 f m', 'XGROUP CREATE K g 0', 'XREADGROUP GROUP g m STREAMS K >'],
     cases: list(`
       XADD K 2-# f v; XDEL K 2-#, XTRIM K MINID 1, XLEN K, XRANGE K - + COUNT 3, XSETID K 2-#
       XREVRANGE K + - COUNT 3, XREAD COUNT 3 STREAMS K 0, XGROUP CREATE K h 0; XGROUP DESTROY K h
@@ -119,12 +105,7 @@ export const TYPES: Readonly<Record<string, ValueType>> = {
       XCLAIM K g m 0 1-0, XAUTOCLAIM K g m 0 0 COUNT 1, XPENDING K g - + 3, XINFO STREAM K`),
   },
   consumers: {
-    fill: (bytes) => [
-      'XADD K 1-0 f v',
-      'XGROUP CREATE K g 0',
-      'XREADGROUP GROUP g m STREAMS K >',
-      ...items((_, i) => `XGROUP CREATECONSUMER K g worker-7d4b9c8f6d-${i}`)(bytes),
-    ],
+    create: ['XADD K 1-0 f v', 'XGROUP CREATE K g 0', 'XREADGROUP GROUP g m STREAMS K >'],
     cases: list(`
       XINFO GROUPS K, XINFO CONSUMERS K g, XPENDING K g
       XGROUP CREATECONSUMER K g v; XGROUP DELCONSUMER K g v`),

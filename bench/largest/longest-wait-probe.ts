@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { parentPort, workerData } from 'node:worker_threads'
-import { HOST } from './machine.ts'
+import { HOST } from '../machine.ts'
 
 export interface LongestWait {
   waitMs: number
