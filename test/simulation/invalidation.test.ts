@@ -280,7 +280,9 @@ test('a store that has just lost its majority does not confirm an invalidation, 
     run.clock.advance(5000)
     for (let i = 1; i <= killed; i++) run.kill(`jackdaw-${i}`)
     const codes: unknown[] = []
-    run.instance('jackdaw-0').node.cache.invalidate(GROUPS.tag('k'), (error) => codes.push(error?.code ?? null))
+    run
+      .instance('jackdaw-0')
+      .node.cache.invalidate(GROUPS.tag('k'), (error, _result) => void codes.push(error?.code ?? null))
     run.runUntil(() => codes.length > 0, 10_000, 'the answer')
     assert.equal(codes, [expected])
     run.close()
