@@ -22,10 +22,10 @@ import type { Room } from '../../../connections/room-queue.ts'
 import { formatAddress } from '../../../lib/address.ts'
 import { TimeSlice } from '../../../lib/time-slice.ts'
 import type { CacheError } from '../../../model/errors.ts'
-import { OPEN_BRACKET } from '../../../requests/json-scanner.ts'
 import { ABANDONED, PORTION_KEYS, type WorkTicket } from '../../../requests/work-limit.ts'
 import type { HttpConnection } from '../connection.ts'
 import type { Exchange } from '../exchange.ts'
+import { maxElements } from '../json/json-pairs.ts'
 import { CommandReader } from './command-reader.ts'
 import { CommandResponse, type RequestKind } from './command-response.ts'
 import { connectionRefusalOf } from './connection-commands.ts'
@@ -109,7 +109,7 @@ export class CommandClient implements Output {
   /** Executes the commands in `body` and responds, now or later. Throws `BODY_INVALID`. */
   serve(kind: RequestKind, body: Buffer, settings: RequestSettings): void {
     // A list waits before its first command, because it can be refused only as a whole.
-    const commands = kind === 'command' ? 1 : maxCommands(body)
+    const commands = kind === 'command' ? 1 : Math.min(maxElements(body), PORTION_KEYS)
     if (commands === 1 || this.ticket.admits(commands)) this.#open(kind, body, settings)
     else {
       const open = (refusal: CacheError | null): void => {
@@ -311,12 +311,4 @@ export class CommandClient implements Output {
     this.#dispatcher.close()
     this.#context.paused.delete(this)
   }
-}
-
-/** An upper bound for the commands in a list, from its opening brackets, up to one portion. */
-function maxCommands(body: Buffer): number {
-  let brackets = 0
-  for (let at = body.indexOf(OPEN_BRACKET); at !== -1 && brackets <= PORTION_KEYS; brackets++)
-    at = body.indexOf(OPEN_BRACKET, at + 1)
-  return Math.max(1, brackets - 1)
 }

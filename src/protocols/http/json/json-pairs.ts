@@ -155,23 +155,23 @@ export class PairReader {
 }
 
 /**
- * Returns an upper bound for the pairs in a body, without validating it. Commas inside values count
- * only after the pair that reaches `SLICE_BYTES`, so a few large documents are a small request.
+ * Returns an upper bound for the pairs of an object or the items of a list, without validating it.
+ * Commas inside values count only after `SLICE_BYTES`, so a few large documents are a small request.
  */
-export function maxPairs(body: Buffer): number {
+export function maxElements(body: Buffer): number {
   if (!body.includes(COMMA)) return 1
-  let pairs = 1
+  let elements = 1
   for (let at = 0, depth = 0; at < body.length; at++) {
     const byte = body[at]
     if (byte === QUOTE) at = endOfString(body, at)
     else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) depth++
     else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) depth--
     else if (byte === COMMA && depth === 1) {
-      if (at > SLICE_BYTES) return pairs + maxItems(body, MAX_PAIRS, at + 1)
-      pairs++
+      if (at > SLICE_BYTES) return elements + maxItems(body, MAX_PAIRS, at + 1)
+      elements++
     }
   }
-  return pairs
+  return elements
 }
 
 /** Returns the offset of the quote that ends the string at `at`, or the length of the body. */

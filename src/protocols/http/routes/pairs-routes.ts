@@ -15,7 +15,7 @@ import { cursorAfter } from '../../../requests/search-cursor.ts'
 import { KEY_NOT_FOUND } from '../../../requests/user-cache.ts'
 import { errorObject } from '../error-response.ts'
 import type { Exchange } from '../exchange.ts'
-import { maxPairs, PairReader } from '../json/json-pairs.ts'
+import { maxElements, PairReader } from '../json/json-pairs.ts'
 import { appendString } from '../json/json-text.ts'
 import { preferred } from '../request/accept.ts'
 import { JSON_FORM, JSON_TYPE, OCTETS_TYPE, TEXT_TYPE, VALUE_FORMS } from '../request/media-type.ts'
@@ -115,7 +115,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: ['KEY_INVALID', 'VALUE_TOO_LARGE', 'OUT_OF_MEMORY', ...BODY_ERRORS, ...WRITE_ERRORS],
-      work: maxPairs,
+      work: maxElements,
       handle: (exchange, body) => set(parts, exchange, body),
     },
     {

@@ -10,7 +10,7 @@ import * as assert from 'uvu/assert'
 import type { Limits } from '../../../../src/cache/cache.ts'
 import { ValueKind } from '../../../../src/model/entry.ts'
 import { CacheError } from '../../../../src/model/errors.ts'
-import { MAX_PAIRS, maxItems, maxPairs, PairReader } from '../../../../src/protocols/http/json/json-pairs.ts'
+import { MAX_PAIRS, maxElements, maxItems, PairReader } from '../../../../src/protocols/http/json/json-pairs.ts'
 import { MAX_DEPTH } from '../../../../src/requests/json-scanner.ts'
 
 const test = suite('json pairs')
@@ -292,14 +292,15 @@ test('the number of items is estimated by the commas, up to a limit', () => {
   assert.equal([maxItems(body, 10), maxItems(body, 2), maxItems(body, 10, 5)], [3, 2, 2])
 })
 
-test('maxPairs counts the pairs and not the commas in values, and is an upper bound for a long body', () => {
-  const count = (pairs: object): number => maxPairs(Buffer.from(JSON.stringify(pairs)))
+test('maxElements counts the pairs and not the commas in values, and is an upper bound for a long body', () => {
+  const count = (pairs: object): number => maxElements(Buffer.from(JSON.stringify(pairs)))
   void fc.assert(
     fc.property(
       fc.dictionary(fc.string(), fc.jsonValue(), { minKeys: 1 }),
       (pairs) => count(pairs) === Object.keys(pairs).length,
     ),
   )
+  assert.is(count([['SET', 'a', '[[1],[2]]'], ['PING']]), 2)
   assert.is(count({ a: Array(50_000).fill(1) }), 1)
   assert.is(count({ a: Array(50_000).fill(1), b: [1, 2], c: 3 }), 4)
 })
