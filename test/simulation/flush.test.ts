@@ -88,6 +88,7 @@ for (let seed = 1; seed <= 2; seed++) {
     const { unreached } = flush(run, others[0] as Instance)
     assert.equal(unreached, [alone.name])
     assert.is(others[0]?.node.cache.cluster.mayUndoFlush(unreached), seed % 2 === 0, 'only until the failover')
+    assert.ok(alone.node.cache.cluster.mayUndoFlush(others.map(({ name }) => name)), 'always for the minority')
     run.clock.advance(5000)
     run.network.joinAll()
     run.untilAgreed(90_000)

@@ -148,13 +148,14 @@ export class ClusterCommands implements Cluster {
 
   /**
    * An unreached member learns of the flush as soon as it connects to a member that has it. So its
-   * keys matter only while a slot has not failed over, or if the flush has missed at least half of
-   * the live members, which could then take over without it.
+   * keys matter only while a slot has not failed over, or if the unreached members could take over
+   * without the flush: they are a majority of all members, or half of the live ones.
    */
   mayUndoFlush(unreached: readonly string[]): boolean {
     if (unreached.length === 0) return false
-    const live = this.others.filter((name) => unreached.includes(name))
-    if (2 * live.length > this.others.length) return true
+    const unreachedLive = this.others.filter((name) => unreached.includes(name)).length
+    const reached = 1 + this.others.length - unreachedLive
+    if (unreached.length > reached || unreachedLive >= reached) return true
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const term = this.#context.ownership.term(slot)
       if (term === null || isBallot(term) || unreached.includes(term.name)) return true
