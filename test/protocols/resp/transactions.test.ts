@@ -223,6 +223,13 @@ test('a script without keys does not fail with TRYAGAIN once it has written', as
   assert.match(await client.readTo('\r\n-OUTCOMEUNKNOWN '), /^-TRYAGAIN /)
 })
 
+test('a script without keys does not fail with CLUSTERDOWN once it has written', async () => {
+  const client = await (await start()).client()
+  const fail = "return redis.error_reply('CLUSTERDOWN no majority')"
+  client.send(`EVAL "${fail}" 0\r\nEVAL "redis.call('INCR', 'a') ${fail}" 0\r\n`)
+  assert.match(await client.readTo('\r\n-OUTCOMEUNKNOWN '), /^-CLUSTERDOWN /)
+})
+
 test('in a cluster, a command that needs several slots, or a watched key, makes EXEC one transaction', async () => {
   const { cache, transactions } = cacheOfCluster(() => false)
   const client = await (await start({ cache })).client()
