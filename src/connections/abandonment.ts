@@ -32,6 +32,11 @@ export class Abandonment implements Peer {
     this.#waitedMs += ms
   }
 
+  /** Forgets the waits, once all input has been executed. Some clients turn their replies off. */
+  reset(): void {
+    this.#waitedMs = 0
+  }
+
   /** If true, the caller must drop the input and send `ABANDONED`. Cheap unless it has waited. */
   hasGivenUp(): boolean {
     if (this.#waitedMs > 0) this.#noticeReplies()

@@ -166,15 +166,16 @@ export class WorkLimit {
     this.#overloadedMs = this.clock.now()
   }
 
-  /** Refuses the requests that have waited too long. */
+  /** Refuses the requests that have waited too long, or whose client has left. */
   #check(): void {
     const nowMs = this.clock.now()
     for (const sizeClass of this.classes)
       for (const [ticket, waiter] of sizeClass.waiting) {
         if (nowMs - waiter.sinceMs >= OVERLOAD.waitMs) this.noteOverload()
-        const hasLeft = isAbandoned(waiter, nowMs - waiter.sinceMs)
-        if (hasLeft) this.abandonedTotal++
-        if (hasLeft || nowMs >= waiter.untilMs) sizeClass.refuse(ticket)
+        if (isAbandoned(waiter, nowMs - waiter.sinceMs)) {
+          this.abandonedTotal++
+          sizeClass.remove(ticket)?.end(ABANDONED)
+        } else if (nowMs >= waiter.untilMs) sizeClass.refuse(ticket)
       }
     if (this.length > 0) this.checkLater()
   }

@@ -18,6 +18,7 @@ import { until } from '../support/until.ts'
 import { type Request, startAllServers } from './all-servers.ts'
 import { GrpcClient } from './grpc/grpc-client.ts'
 import { CACHE } from './grpc/running.ts'
+import { HeldCache } from './resp/harness.ts'
 
 const test = suite('overload')
 
@@ -27,8 +28,9 @@ async function saturated(heldKeys: number = 24_000) {
   const clock = withTimersOf(stepped)
   const memory = clientMemory({ executionBytes: 20_000 * KEY_BYTES }, clock)
   const { cache, stats } = localCache()
+  const held = new HeldCache(cache, (key) => key === 'stalled')
   const access = accessWith('user default on nopass ~* +@all\nuser app on >pw ~* &* +@all')
-  const servers = await startAllServers(cache, access, undefined, memory, clock)
+  const servers = await startAllServers(held.cache, access, undefined, memory, clock)
   const others = [memory.work.newTicket(), memory.work.newTicket()]
   for (const ticket of others) ticket.begin(heldKeys / 2)
   return {
@@ -38,6 +40,7 @@ async function saturated(heldKeys: number = 24_000) {
       close: () => Promise.all([servers.close(), setImmediate().then(() => stepped.advance(1000))]),
     },
     memory,
+    held,
     work: memory.work,
     ask: (request: Request) => servers.ask(request, 'app'),
     waiting: (count: number) => until(() => memory.work.length === count, `${count} waiting requests`),
@@ -111,6 +114,9 @@ test('HTTP and gRPC refuse what has waited too long, and execute none of it', as
     const withHeaders = fetch(`http://127.0.0.1:${servers.ports.http}/set`, { method: 'POST', body: '{"a":1,"b":2}' })
     await waiting(requests.length + 1)
     stepped.advance(3000)
+    // Routes that use promises set the timer of their response a moment later.
+    await setImmediate()
+    stepped.advance(1)
     release()
     for (const response of await Promise.all(responses)) assert.match(response, /overloaded/)
     const { status, headers } = await withHeaders
@@ -244,6 +250,59 @@ test('a Redis client that closes after a long wait loses its input at once, and 
     release()
     assert.match(await text(http), /\[\{"result":"PONG"\}(,\{"error":"TRYAGAIN [^"]*"\}){2}\]/)
     assert.is(executed(), 0)
+  } finally {
+    await servers.close()
+  }
+})
+
+test('an abandoned search, flush or import gets try_again, and the member is not overloaded', async () => {
+  const { stepped, servers, work, waiting, executed, release } = await saturated()
+  const inputs = [
+    [servers.ports.text, 'KEYS\n'],
+    [servers.ports.text, 'FLUSH\n'],
+    [servers.ports.http, 'GET /search?prefix=k HTTP/1.1\r\nHost: localhost\r\n\r\n'],
+    [servers.ports.http, 'POST /set HTTP/1.1\r\nHost: localhost\r\nContent-Length: 13\r\n\r\n{"a":1,"b":2}'],
+  ] as const
+  try {
+    const outputs = inputs.map(([port, input]) => text(connect(port, '127.0.0.1').end(input)))
+    await waiting(inputs.length)
+    await servers.ask(['http', 'GET /live'], 'app')
+    stepped.advance(HALF_CLOSE_MS)
+    release()
+    for (const output of await Promise.all(outputs)) assert.match(output, /remaining ones were not executed/)
+    assert.equal([work.abandonedTotal, work.isOverloaded, executed()], [inputs.length, false, 0])
+  } finally {
+    await servers.close()
+  }
+})
+
+test('a wait behind a stalled command of the same client counts, although the client closed early', async () => {
+  const { stepped, servers, held, executed, release } = await saturated()
+  try {
+    const output = text(connect(servers.ports.resp, '127.0.0.1').end('SET stalled 1\r\nSET a 1\r\n'))
+    await until(() => held.keys().length === 1, 'the first command')
+    await servers.ask(['http', 'GET /live'], 'app')
+    stepped.advance(HALF_CLOSE_MS)
+    release()
+    held.release('stalled')
+    assert.match(await output, /^\+OK\r\n-TRYAGAIN /)
+    assert.is(executed(), 1)
+  } finally {
+    await servers.close()
+  }
+})
+
+test('the waits of finished commands do not count against later ones, even without replies', async () => {
+  const { stepped, servers, work, waiting, executed, release } = await saturated()
+  const socket = connect(servers.ports.resp, '127.0.0.1')
+  try {
+    socket.write('CLIENT REPLY OFF\r\nMSET a 1 b 2\r\n')
+    await waiting(1)
+    stepped.advance(HALF_CLOSE_MS)
+    release()
+    await until(() => executed() === 2, 'the first command')
+    await text(socket.end('SET c 3\r\n'))
+    assert.equal([work.abandonedTotal, executed()], [0, 3])
   } finally {
     await servers.close()
   }

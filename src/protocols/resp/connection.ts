@@ -436,6 +436,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     if (this.#flow.isDownloading()) this.session.lastActiveMs = nowMs
     const silentMs = this.#flow.elapsedMs(this.session.lastActiveMs, nowMs)
     if (this.#state === 'ended') {
+      // A client that has half-closed may still be reading its last replies.
+      if (this.#inputEnded && this.outputBytes > 0) this.#endedMs = nowMs
       if (nowMs - this.#endedMs >= LINGER_MS) this.destroy()
     } else if (this.#hasPartialCommand() && this.#isPartialLate(nowMs, silentMs)) {
       counters.halfRequestKills++
@@ -568,9 +570,16 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#inputEnded = true
     this.session.gone = true
     if (this.#dispatcher.waitsForKeys) this.destroy()
-    const waitedMs = this.#commandWaiting && !this.#throttled ? this.#context.clock.now() - this.#waitingSinceMs : 0
-    if (waitedMs >= HALF_CLOSE_MS) this.#flow.abandonment.waited(waitedMs)
+    if (this.#context.clock.now() - this.#waitingSinceMs >= HALF_CLOSE_MS) this.#reportWait()
     this.#work()
+  }
+
+  /** Reports how long the next command has waited for this member, since the last report. */
+  #reportWait(): void {
+    if (!this.#commandWaiting || this.#throttled) return
+    const nowMs = this.#context.clock.now()
+    this.#flow.abandonment.waited(nowMs - this.#waitingSinceMs)
+    this.#waitingSinceMs = nowMs
   }
 
   #onDrain(): void {
@@ -636,6 +645,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const slice = this.#flow.slice
     const hasInput =
       this.#state === 'open' && (this.#commandWaiting || source.pendingBytes + this.#flow.waiting.bytes > 0)
+    // The work limit reports a wait in its queues, but not one behind the client's own commands.
+    if (this.ticket.isDelayed && !this.ticket.isWaiting) this.#reportWait()
     if (hasInput && this.#flow.abandonment.hasGivenUp()) this.#refuse(`TRYAGAIN ${ABANDONED.message}`)
     while (!this.#flow.yielded && !this.#throttled && this.#state === 'open') {
       if (this.#heldMessages.length > 0 && dispatcher.idle) this.#sendHeldMessages()
@@ -675,6 +686,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #resetWhenIdle(): void {
     this.#dispatcher.release()
     this.ticket.resetWhenIdle()
+    if (!this.source.partial) this.#flow.abandonment.reset()
   }
 
   /**
