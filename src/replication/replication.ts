@@ -377,11 +377,11 @@ export class Replication {
     return this.#otherMembers
   }
 
-  /** Members that cannot be reached but may still serve their slots. */
   lacksQuorum(others: Iterable<string>): boolean {
     return this.#lease.lacksQuorum(others)
   }
 
+  /** Members that cannot be reached but may still serve their slots. */
   unreachableMembers(): readonly string[] {
     return this.#context.members.unreachable()
   }

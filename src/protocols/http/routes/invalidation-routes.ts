@@ -33,7 +33,7 @@ export const INVALIDATION_ROUTES: readonly Route[] = [
         contents: [{ type: 'application/json', schema: RESPONSE, example: { unreached: ['jackdaw-2'] } }],
       },
     ],
-    errors: ['KEY_INVALID', 'QUERY_INVALID', ...CHANGE_ERRORS],
+    errors: ['KEY_INVALID', 'QUERY_INVALID', ...CHANGE_ERRORS, 'NOT_CONFIRMED'],
     work: 'each step',
     handle: (exchange) => invalidate(exchange),
   },

@@ -113,7 +113,7 @@ export function rawValueRoutes(parts: RouteParts): Route[] {
         ],
       },
     ],
-    errors: CHANGE_ERRORS,
+    errors: [...CHANGE_ERRORS, 'NOT_CONFIRMED'],
     work: 'each step',
     handle: (exchange) => flush(exchange),
   })
