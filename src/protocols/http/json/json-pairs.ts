@@ -156,7 +156,7 @@ export class PairReader {
 
 /**
  * Returns an upper bound for the pairs of an object or the items of a list, without validating it.
- * Commas inside values count only after `SLICE_BYTES`, so a few large documents are a small request.
+ * Commas inside values count only after `SLICE_BYTES`, so a few documents are a small request.
  */
 export function maxElements(body: Buffer): number {
   if (!body.includes(COMMA)) return 1
