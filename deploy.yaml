@@ -15,8 +15,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: jackdaw-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: jackdaw-0.7.0
 spec:
   maxUnavailable: 1
   # Pods that are not ready can always be evicted, so that they do not block a drain.
@@ -35,8 +35,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: jackdaw-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: jackdaw-0.7.0
 # The StatefulSet mounts the token itself. Other pods with this account do not get one by default.
 automountServiceAccountToken: false
 ---
@@ -50,8 +50,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: jackdaw-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: jackdaw-0.7.0
 rules:
   - apiGroups: [""]
     resources: [pods]
@@ -69,8 +69,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: jackdaw-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: jackdaw-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -91,8 +91,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: jackdaw-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: jackdaw-0.7.0
   annotations:
     traefik.ingress.kubernetes.io/service.serversscheme: h2c
 spec:
@@ -118,8 +118,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: jackdaw-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: jackdaw-0.7.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -153,8 +153,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: jackdaw-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: jackdaw-0.7.0
 spec:
   type: ClusterIP
   selector:
@@ -186,8 +186,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: jackdaw-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: jackdaw-0.7.0
   annotations:
     jackdaw/unsharded-databases: none
 spec:
@@ -379,8 +379,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: jackdaw-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: jackdaw-0.7.0
 spec:
   rules:
     - http:

@@ -9,7 +9,7 @@
 profile: cache
 image:
   repository: registry.example.com/jackdaw
-  tag: 0.6.0
+  tag: 0.7.0
 resources:
   limits:
     memory: 2Gi
