@@ -10,16 +10,20 @@ import type { End, Span, Timeline } from './timeline.ts'
 
 export const EXEMPTIONS = {
   // The key is missing.
-  evicted: 'A key that its primary has evicted is missing.',
-  flushed: 'A flush also deletes what is written until it has reached the primary, and up to 200 ms later.',
-  conflict: 'A key that the losing side of a partition has written is evicted when the partition ends.',
-  'lost copies': 'If no current copy of a slot is left, its keys are missing, or in a store older.',
+  evicted: 'The primary has evicted the key.',
+  flushed: 'The write arrived during a flush, or up to 200 ms after it.',
+  conflict: 'The losing side of a partition wrote the key.',
+  'lost copies': 'All up-to-date copies of the key were lost.',
   // The key is older.
   partition: 'During a partition, and for at most 15 s after it, each side serves its own copy.',
-  'losing side': 'The writes of the losing side are lost if their member dies first, or if the key may not be evicted.',
-  'last moments': 'A crash undoes the unconfirmed writes of its last 100 ms, or of 3 s if a replica was out of reach.',
+  'losing side':
+    "After a partition, reads return the winning side's value if the eviction policy protects the key. " +
+    'The same happens if the losing primary crashes before the partition ends.',
+  'last moments':
+    'A crash of a primary loses the unconfirmed writes of its last 100 ms. ' +
+    'If its replica was unreachable, the crash loses those of the last 3 s.',
   'power cut': 'If all members with a complete copy lose power, the writes of the last 2 s can be lost.',
-  clocks: 'An entry or a lease can end earlier or later by as much as the clocks of members differ or step.',
+  clocks: 'If the clocks of members differ or jump, a key or a lease can expire early or late by that amount.',
   // The write fails.
   'no room': 'If keys may not be evicted, a replica without memory for a write does not confirm it.',
 } as const
