@@ -13,28 +13,36 @@ const KEYS = 100_000
 const CALM_CONNECTIONS = 16
 const CONNECTIONS = [300, 1000]
 const RECOVERY_MS = 5000
+const IMPORT = setOf(pairsOf(300))
 const LOADS = {
-  'searches for 1,000 keys': '/search?prefix=key:000000001',
-  'searches by suffix': '/search?suffix=777',
-  'imports of 300 pairs': setOf(pairsOf(300)),
+  cache: {
+    'searches for 1,000 keys': '/search?prefix=key:000000001',
+    'searches by suffix': '/search?suffix=777',
+    'imports of 300 pairs': IMPORT,
+  },
+  store: { 'imports of 300 pairs into a store': IMPORT },
 }
 
 export async function measureOverload({ quick }: Plan): Promise<Section> {
   const [calmSeconds, seconds] = quick ? [1, 2] : [6, 15]
-  await using pods = await Pods.start(3, DEFAULT_STORE_MIB)
-  await fill(pods.at(0), KEYS)
   const rows: string[][] = []
-  for (const [name, request] of Object.entries(LOADS)) {
-    const traffic = new Traffic([request])
-    await traffic.run(pods.all, CALM_CONNECTIONS, calmSeconds)
-    const calm = (await traffic.run(pods.all, CALM_CONNECTIONS, calmSeconds)).requests / calmSeconds
-    const row = [name, `${calm.toFixed(0)}/s`]
-    for (const connections of CONNECTIONS) {
-      const { successes, failures } = await traffic.attempt(pods.all, connections, seconds)
-      row.push(`${(successes / seconds / calm).toFixed(2)} (${(failures / seconds).toFixed(0)}/s)`)
-      await pause(RECOVERY_MS)
+  let lostKeys = 0
+  for (const [profile, loads] of Object.entries(LOADS)) {
+    await using pods = await Pods.start(3, DEFAULT_STORE_MIB, { isPersistent: profile === 'store' }, { profile })
+    await fill(pods.at(0), KEYS)
+    for (const [name, request] of Object.entries(loads)) {
+      const traffic = new Traffic([request])
+      await traffic.run(pods.all, CALM_CONNECTIONS, calmSeconds)
+      const calm = (await traffic.run(pods.all, CALM_CONNECTIONS, calmSeconds)).requests / calmSeconds
+      const row = [name, `${calm.toFixed(0)}/s`]
+      for (const connections of CONNECTIONS) {
+        const { successes, failures } = await traffic.attempt(pods.all, connections, seconds)
+        row.push(`${(successes / seconds / calm).toFixed(2)} (${(failures / seconds).toFixed(0)}/s)`)
+        await pause(RECOVERY_MS)
+      }
+      rows.push(row)
     }
-    rows.push(row)
+    lostKeys += KEYS - (await pods.countKeys())
   }
   return {
     title: 'Overload',
@@ -43,6 +51,6 @@ export async function measureOverload({ quick }: Plan): Promise<Section> {
       `responses is divided by that with ${3 * CALM_CONNECTIONS} connections. In parentheses: refused and failed requests.`,
     head: ['', ...[CALM_CONNECTIONS, ...CONNECTIONS].map((each) => `${(3 * each).toLocaleString('en')} connections`)],
     rows,
-    notes: [`Keys lost: ${KEYS - (await pods.countKeys())}.`],
+    notes: [`Keys lost: ${lostKeys}.`],
   }
 }

@@ -9,8 +9,8 @@
  *
  * A round ends when the member has caught up: each request in the request queue has run a step, and
  * the primaries have answered the batches of the previous round. So work that waits for anything
- * else, such as a lock, a disk or a slow reader, delays no round. Its memory counts until it has
- * finished.
+ * else, such as a lock, a disk or a slow reader, delays no other class. Its own class slows down
+ * once such work piles up, and its memory counts until it has finished.
  *
  * A single key with nothing ahead of it on its connection is never counted, and never waits.
  * Neither does anything that comes from another member, so members cannot wait for each other.
@@ -35,6 +35,12 @@ const LARGEST_CLASS = 5
  * batches at the primaries. Lower: smaller batches, which cost more for each key.
  */
 const ROUND_KEYS = 450
+/**
+ * While a class has more than `keys` in progress, each of its rounds lasts `roundMs`. Writes that
+ * wait for a disk or a failover are retried one by one, so a large backlog would time out. Lower
+ * `keys`: a few stalled clients slow their class down.
+ */
+const BACKLOG = { keys: 2000, roundMs: 100 } as const
 /**
  * The memory limit of each class exceeds that of the next larger class by this share. Slow
  * downloads and stalled writes can hold their memory for a long time, and smaller requests then use
@@ -187,6 +193,8 @@ class SizeClass {
   readonly rank: number
   /** In the order of arrival. */
   readonly waiting = new Map<WorkTicket, Waiter>()
+  /** The keys in progress, at most one portion for each client. */
+  backlogKeys = 0
   readonly #limit: WorkLimit
   readonly #memoryShare: number
   /** The keys that have begun in this round. A large request carries its excess into later ones. */
@@ -280,7 +288,8 @@ class SizeClass {
   readonly #step = (): void => {
     const { clock, limits } = this.#limit
     this.#isScheduled = false
-    if (limits.hasCaughtUp(this.#roundSinceMs)) {
+    const isSlowed = this.backlogKeys > BACKLOG.keys && clock.now() - this.#roundSinceMs < BACKLOG.roundMs
+    if (!isSlowed && limits.hasCaughtUp(this.#roundSinceMs)) {
       this.#roundSinceMs = clock.now()
       this.#begunKeys = Math.max(0, this.#begunKeys - ROUND_KEYS)
       if (this.#begunKeys > 0) this.schedule()
@@ -311,7 +320,9 @@ export class WorkTicket {
   #untakenWaitMs = 0
   /** The class in which the client waits. */
   #queue: SizeClass | null = null
+  /** The keys in progress, and the class whose backlog they are part of. */
   #heldKeys = 0
+  #heldClass: SizeClass
   /** The unused allowance for single-key requests, in keys. */
   #freeKeys = 1
   /** The keys that the client may begin without queueing again, and the class that is charged. */
@@ -326,6 +337,7 @@ export class WorkTicket {
   constructor(limit: WorkLimit, client: RefusableClient | null, peer: Peer | null) {
     this.#limit = limit
     this.pipeline = new PipelineSize(client === null)
+    this.#heldClass = limit.classOf(1)
     this.#peer = peer
     this.#client = client
   }
@@ -376,7 +388,7 @@ export class WorkTicket {
       payer.charge(counted)
       this.#freeKeys = 0
       this.#portionKeys -= keys
-      this.#heldKeys += counted
+      this.#hold(this.#heldKeys + counted, payer)
       this.#limit.heldKeys += counted
     }
     this.#hasBegun = true
@@ -388,7 +400,7 @@ export class WorkTicket {
   finish(counted: number = this.#heldKeys): void {
     const keys = Math.min(counted, this.#heldKeys)
     if (keys === 0) return
-    this.#heldKeys -= keys
+    this.#hold(this.#heldKeys - keys, this.#heldClass)
     this.#limit.release(keys)
   }
 
@@ -456,6 +468,14 @@ export class WorkTicket {
     end(this.#peer?.hasGivenUp() ? ABANDONED : null)
     // A large request that has not begun must wait again, or many could begin at once.
     this.#portionKeys = Math.min(this.#portionKeys, PORTION_KEYS)
+  }
+
+  /** A growing pipeline takes its backlog along, so that it does not slow the smaller classes. */
+  #hold(keys: number, sizeClass: SizeClass): void {
+    this.#heldClass.backlogKeys -= Math.min(this.#heldKeys, PORTION_KEYS)
+    sizeClass.backlogKeys += Math.min(keys, PORTION_KEYS)
+    this.#heldKeys = keys
+    this.#heldClass = sizeClass
   }
 
   #classOf(keys: number): SizeClass {

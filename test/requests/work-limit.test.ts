@@ -89,7 +89,35 @@ test('a flood delays only its own class, whether the others are smaller or large
   }
 })
 
-test('work that does not finish delays no round, but keeps its memory', () => {
+test('a class with a backlog begins a round only every 100 ms, and the other classes go on', () => {
+  const { clock, log, ask } = scene()
+  const stalled = Array.from({ length: 20 }, () => ask('import', 300))
+  const counts = [0, 99, 1, 100].map((ms) => {
+    clock.advance(ms)
+    return log.filter((name) => name === 'import').length
+  })
+  assert.equal(counts, [8, 8, 9, 11])
+  for (let i = 0; i < 400; i++) ask('read', 4)
+  clock.advance(0)
+  assert.is(log.length, 11 + 400)
+  for (const ticket of stalled.slice(0, 11)) ticket.finish()
+  clock.advance(1)
+  assert.ok(log.filter((name) => name === 'import').length > 16)
+})
+
+test('the backlog of a stalled pipeline is in its last class, not in those that it has passed', () => {
+  const { limit } = scene()
+  const ticket = limit.newTicket()
+  for (let i = 0; i < 500; i++) ticket.begin(1)
+  assert.equal(
+    limit.classes.map(({ backlogKeys }) => backlogKeys),
+    [0, 0, 0, 0, 300, 0],
+  )
+  ticket.finish()
+  assert.is(limit.classOf(500).backlogKeys, 0)
+})
+
+test('a little work that does not finish delays no round, but keeps its memory', () => {
   const { clock, log, ask } = scene()
   const [stalled] = [...'abcde'].map((name) => ask(name, 8000))
   clock.advance(0)
