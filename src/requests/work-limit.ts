@@ -115,6 +115,8 @@ interface Waiter {
 export class WorkLimit {
   readonly limits: WorkLimits
   readonly clock: Clock
+  /** The number of waiting requests. */
+  length = 0
   /** The memory of the waiting requests that can be refused. */
   waitingBytes = 0
   /** The keys that have begun and not finished. */
@@ -124,19 +126,16 @@ export class WorkLimit {
   readonly checkLater: () => void
   readonly classes: readonly SizeClass[]
   readonly #logger: Logger
+  readonly #maxRequestKeys: number
   #overloadedMs = Number.NEGATIVE_INFINITY
 
   constructor(limits: WorkLimits, clock: Clock, logger: Logger) {
     this.limits = limits
     this.clock = clock
     this.#logger = logger
+    this.#maxRequestKeys = Math.floor((limits.executionBytes / KEY_BYTES) * MAX_REQUEST_SHARE)
     this.classes = Array.from({ length: LARGEST_CLASS + 1 }, (_, rank) => new SizeClass(this, rank))
     this.checkLater = coalesced(clock, CHECK_MS, () => this.#check())
-  }
-
-  /** The number of waiting requests. */
-  get length(): number {
-    return this.classes.reduce((sum, { waiting }) => sum + waiting.size, 0)
   }
 
   get isOverloaded(): boolean {
@@ -158,12 +157,12 @@ export class WorkLimit {
 
   /** The number of keys that a request is charged: `keys`, capped by `MAX_REQUEST_SHARE`. */
   counted(keys: number): number {
-    return Math.min(keys, Math.floor((this.limits.executionBytes / KEY_BYTES) * MAX_REQUEST_SHARE))
+    return Math.min(keys, this.#maxRequestKeys)
   }
 
   release(keys: number): void {
     this.heldKeys -= keys
-    for (const sizeClass of this.classes) if (sizeClass.waiting.size > 0) sizeClass.schedule()
+    if (this.length > 0) for (const sizeClass of this.classes) if (sizeClass.waiting.size > 0) sizeClass.schedule()
   }
 
   noteOverload(): void {
@@ -233,6 +232,7 @@ class SizeClass {
     // One large body can exceed all reserves, so the first request of a class may always wait.
     const isFull = this.waiting.size > 0 && limit.waitingBytes >= limit.limits.waitingBytes * this.#memoryShare
     this.waiting.set(ticket, { keys, bytes, sinceMs, requester, untilMs, end })
+    limit.length++
     limit.waitingBytes += bytes
     ticket.queued(this)
     if (isFull || untilMs < sinceMs) this.refuse(ticket)
@@ -245,6 +245,7 @@ class SizeClass {
     const waiter = this.waiting.get(ticket)
     if (waiter === undefined) return undefined
     this.waiting.delete(ticket)
+    this.#limit.length--
     this.#limit.waitingBytes -= waiter.bytes
     ticket.dequeued(this.#limit.clock.now() - waiter.sinceMs)
     this.schedule()

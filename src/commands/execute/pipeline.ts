@@ -438,7 +438,7 @@ export class Pipeline implements RequestOwner {
     const durationMs =
       isOne && isLate ? this.#commandStats.countLate(command.id, request.startedMs) : timing.update().durationMs
     // The statistics of commands omit a wait before the start, but the slow log includes it.
-    if (Math.max(durationMs, timing.durationMs) < this.#trace.thresholdMs || this.#closed) return
+    if (durationMs + timing.queueMs < this.#trace.thresholdMs || this.#closed) return
     const keyAt = isOne ? 0 : keyAfter(command.row, args, 0)
     let key = keyAt === 0 ? null : args.bytes(keyAt)
     if (isOne) key = isLate ? request.key : clientKey(request.operation.keyBytes())
