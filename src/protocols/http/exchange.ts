@@ -42,10 +42,10 @@ import type { HttpRequest } from './wire/request.ts'
  */
 const CHALLENGE = 'Basic realm="Jackdaw", charset="UTF-8"'
 /**
- * The `Retry-After` of a request that is refused because of overload. The refusal itself is delayed
- * by the same time. Otherwise clients that ignore the header would keep the member busy with
- * refusals.
+ * A request is refused because of overload only after this time. Lower: clients that ignore
+ * `Retry-After` send their bodies more often, and reading them takes time from useful work.
  */
+const REFUSAL_DELAY_MS = 2000
 const RETRY_AFTER_S = 1
 const OVERLOAD_CODES: ReadonlySet<ErrorCode> = new Set(['BUSY', 'TOO_MUCH_INPUT'])
 const UNKNOWN_HOST =
@@ -353,7 +353,7 @@ export class Exchange implements Requester {
     }
     this.#connection.dropRequest()
     const send = (): void => this.sendError(error)
-    this.context.clock.after(1000 * RETRY_AFTER_S - this.#timing.update().durationMs, this.boundary.around(send))
+    this.context.clock.after(REFUSAL_DELAY_MS - this.#timing.update().durationMs, this.boundary.around(send))
   }
 
   /** Sends an error response at once. Routes call `fail`, unless they build their own `body`. */
