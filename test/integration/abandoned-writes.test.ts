@@ -19,6 +19,8 @@ const GIVE_UP_MS = 600
 const KEYS = 150
 /** Longer than a request may wait for a new primary. */
 const SETTLED_MS = 5500
+/** During a failover, a write is refused (503) or its outcome is unknown (504). */
+const FAILOVER_STATUSES = [503, 504]
 
 const WAYS = ['HTTP', 'RESP'] as const
 
@@ -90,10 +92,10 @@ async function staleKeys(signal: 'SIGKILL' | 'SIGSTOP'): Promise<string[]> {
           call(portOf(second), `/v1/${key}`, deletes ? { method: 'DELETE' } : { method: 'PUT', body: 'second' })
         let answer = await write()
         // On a slow machine, the failover takes longer than a request may wait.
-        if (answer.status === 503) {
+        if (FAILOVER_STATUSES.includes(answer.status)) {
           await until(async () => {
             answer = await write()
-            return answer.status !== 503
+            return !FAILOVER_STATUSES.includes(answer.status)
           }, 'the failover')
         }
         assert.is(answer.status, deletes ? 204 : 200, answer.text)
