@@ -162,7 +162,8 @@ function circumstances(name: string): string {
   const programs = describePrograms([...used])
   used.clear()
   const source = `version ${project.version} (${commit})`
-  return `\`npm run bench -- --only ${name}\`: ${source} on ${describeMachine()}${programs && `, ${programs}`}.`
+  const input = name === 'kubernetes' || name === 'scenarios' ? ' --report FILE' : ''
+  return `\`npm run bench -- --only ${name}${input}\`: ${source} on ${describeMachine()}${programs && `, ${programs}`}.`
 }
 
 function has(load: Program): boolean {
