@@ -292,19 +292,13 @@ export const MEMBER_STATS = call(
   NOTHING,
   mapped(
     proto.MemberStats,
-    ({ inSyncSlots, replicas, ...stats }: MemberStats) => ({
+    (stats: MemberStats) => ({
       ...stats,
-      completeSlots: inSyncSlots,
-      followers: replicas.map(({ outOfSyncSlots, ...one }) => ({
-        ...one,
-        lagMs: Math.min(Math.round(one.lagMs), MAX_LAG_MS),
-        incompleteSlots: outOfSyncSlots,
-      })),
+      replicas: stats.replicas.map((one) => ({ ...one, lagMs: Math.min(Math.round(one.lagMs), MAX_LAG_MS) })),
     }),
-    ({ completeSlots, followers, ...stats }): MemberStats => {
+    (stats): MemberStats => {
       if (!/^[0-9a-f]{16}$/.test(stats.digest)) throw new MalformedError('an invalid digest')
-      const replicas = followers.map(({ incompleteSlots, ...one }) => ({ ...one, outOfSyncSlots: incompleteSlots }))
-      return { ...stats, inSyncSlots: completeSlots, replicas }
+      return stats
     },
   ),
 )

@@ -414,7 +414,7 @@ const MAX_PHASE_US = 0xffffffff
  *
  *     u32 µs queue | u32 µs execute | u32 µs replicate [| u8 index in `WAIT_REASONS`]
  *
- * Version 0.6.0 omits the last byte, and ignores it.
+ * The last byte is omitted if the request did not wait.
  */
 export function writeTiming(writer: ByteWriter, timing: Timing | null): ByteWriter {
   if (timing === null) return writer

@@ -33,7 +33,7 @@ import { type CommandTable, type ResolvedCommand, resolveCommand } from '../tabl
 import { keyAfter } from '../table/key-positions.ts'
 import { errorText, NO_ROOM_FOR_REPLY, outcomeBytes, writeCacheError } from '../table/outcome-reply.ts'
 import { CommandReply } from './command-reply.ts'
-import { AFTER_REFUSAL, isLimitError, withCodeFirst } from './limit-errors.ts'
+import { AFTER_REFUSAL, isLimitError } from './limit-errors.ts'
 import { isLong, LongCommand, UNIT_PART_KEYS } from './long-command.ts'
 import { adaptTo } from './pipeline.ts'
 
@@ -227,8 +227,7 @@ export class AtomicCommands {
         encode: () => encodeCall(call),
         onResult: (received) => {
           result = decodeResult(received, commands.length)
-          if (typeof result !== 'number')
-            result = result.map((one, i) => withCodeFirst(commands[i]?.script?.received(one) ?? one))
+          if (typeof result !== 'number') result = result.map((one, i) => commands[i]?.script?.received(one) ?? one)
         },
         done: (error) => {
           try {

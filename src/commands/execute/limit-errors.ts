@@ -7,7 +7,6 @@
  */
 import { Op } from '../../cache/operation.ts'
 import { LIMIT_CODES } from '../../model/errors.ts'
-import { errorOf } from '../reply-writer.ts'
 import { failureText } from '../table/failure-reply.ts'
 
 export const AFTER_REFUSAL: string = failureText('EARLIER_COMMAND_REFUSED', Op.Get)
@@ -16,18 +15,8 @@ export const AFTER_REFUSAL: string = failureText('EARLIER_COMMAND_REFUSED', Op.G
 const LIMIT = new RegExp(`\\b(${[...LIMIT_CODES].join('|')})\\b`)
 /** Lua reports a lack of memory only as text. */
 const NO_LUA_MEMORY = /^ERR (Error (running|compiling) script.*|user_script:\d+: )?not enough memory/
-const CODE_LAST = new RegExp(`^-ERR (.*) \\[(ERR|${[...LIMIT_CODES].join('|')})\\]\\r\\n$`, 's')
 
 /** `error` is the text of an error reply, or `null` for any other reply. */
 export function isLimitError(error: string | null): boolean {
   return error !== null && (LIMIT.test(error) || NO_LUA_MEMORY.test(error))
-}
-
-/**
- * Converts the reply of a member of 0.6.0, which sends the error `CODE text` as `ERR text [CODE]`.
- * Delete this function when 0.6.0 is no longer supported.
- */
-export function withCodeFirst(reply: Buffer): Buffer {
-  const match = errorOf(reply) === null ? null : CODE_LAST.exec(reply.toString('latin1'))
-  return match === null ? reply : Buffer.from(`-${match[2]} ${match[1]}\r\n`, 'latin1')
 }
