@@ -1,9 +1,6 @@
 # The alerts of templates/prometheusrule.yaml. The template replaces `<selector>` by the labels of
 # this release's pods, and `<wanted>` by the expected number of pods. `runbook_url` is relative to
 # docs/operating/runbooks. `npm run tables` writes the list in docs/operating/monitoring.md.
-#
-# Members of 0.6.0 serve `process_*` and `nodejs_*` only with the prefix `jackdaw_`, so the alerts
-# read both names. These members have no `jackdaw_container_socket_bytes`.
 - alert: JackdawAbsent
   expr: absent(jackdaw_build_info{<selector>})
   for: 5m
@@ -17,7 +14,7 @@
 - alert: JackdawMemberMissing
   expr: >-
     min(jackdaw_members{state="alive",<selector>}) < <wanted>
-    unless time() - max(process_start_time_seconds{<selector>} or jackdaw_process_start_time_seconds{<selector>}) < 120
+    unless time() - max(process_start_time_seconds{<selector>}) < 120
   for: 5m
   labels: { severity: warning }
   annotations:
@@ -30,7 +27,7 @@
 - alert: JackdawMembershipDisagreement
   expr: >-
     max(jackdaw_members{state="alive",<selector>}) != min(jackdaw_members{state="alive",<selector>})
-    unless time() - max(process_start_time_seconds{<selector>} or jackdaw_process_start_time_seconds{<selector>}) < 120
+    unless time() - max(process_start_time_seconds{<selector>}) < 120
     or sum(jackdaw_slots{role="primary",<selector>}) > 16384
   for: 5m
   labels: { severity: critical }
@@ -59,7 +56,7 @@
 - alert: JackdawSlotsLost
   expr: >-
     sum(increase(jackdaw_slots_lost_total{<selector>}[15m])) - sum(increase(jackdaw_slots_recovered_total{<selector>}[15m])) > 0
-    or sum(jackdaw_slots_lost_total{<selector>} - jackdaw_slots_recovered_total{<selector>} and time() - (process_start_time_seconds{<selector>} or jackdaw_process_start_time_seconds{<selector>}) < 900) > 0
+    or sum(jackdaw_slots_lost_total{<selector>} - jackdaw_slots_recovered_total{<selector>} and time() - process_start_time_seconds{<selector>} < 900) > 0
   for: 1m
   labels: { severity: warning }
   annotations:
@@ -72,7 +69,7 @@
 # members must have existed 20 minutes ago, or with volumes at any time in the day before that.
 - alert: JackdawCacheEmptied
   expr: >-
-    (sum(jackdaw_slots_failed_over_total{<selector>} and (time() - (process_start_time_seconds{<selector>} or jackdaw_process_start_time_seconds{<selector>}) < 900)) >= 16384)
+    (sum(jackdaw_slots_failed_over_total{<selector>} and (time() - process_start_time_seconds{<selector>} < 900)) >= 16384)
     and (count(jackdaw_build_info{<selector>} offset 20m) > 0 or max(max_over_time(jackdaw_disk_free_bytes{<selector>}[1d] offset 20m)) > 0)
     unless max(jackdaw_disk_loaded_records{<selector>}) > 0
   for: 1m
@@ -167,7 +164,7 @@
     runbook_url: storage.md#jackdawcollectionnearlimit
     description: "Clients write to a list, set, hash, sorted set or stream at {{ $labels.pod }} that is near the limit of 48 MiB. At the limit, additions are refused."
 - alert: JackdawMemoryNearLimit
-  expr: max by (pod) (process_resident_memory_bytes{<selector>} + jackdaw_container_socket_bytes{<selector>} or jackdaw_process_resident_memory_bytes{<selector>}) > 0.92 * max by (pod) (jackdaw_container_memory_limit_bytes{<selector>})
+  expr: max by (pod) (process_resident_memory_bytes{<selector>} + jackdaw_container_socket_bytes{<selector>}) > 0.92 * max by (pod) (jackdaw_container_memory_limit_bytes{<selector>})
   for: 10m
   labels: { severity: warning }
   annotations:
@@ -207,7 +204,7 @@
     runbook_url: requests.md#jackdawhitratiolow
     description: "Only {{ $value | humanizePercentage }} of the reads in the last 15 minutes found a value."
 - alert: JackdawEventLoopSlow
-  expr: max by (pod) (nodejs_eventloop_lag_p99_seconds{<selector>} or jackdaw_nodejs_eventloop_lag_p99_seconds{<selector>}) > 0.35
+  expr: max by (pod) (nodejs_eventloop_lag_p99_seconds{<selector>}) > 0.35
   for: 10m
   labels: { severity: warning }
   annotations:
@@ -216,7 +213,7 @@
     description: "The p99 event loop delay of {{ $labels.pod }} is {{ $value | humanizeDuration }}. Normal is 0.1 s. A member that is blocked for a second stops serving its slots."
 # `max by (pod)`, because a replaced pod has a new address, and so a new time series.
 - alert: JackdawRestartLoop
-  expr: changes(max by (pod) (process_start_time_seconds{<selector>} or jackdaw_process_start_time_seconds{<selector>})[30m:30s]) > 2
+  expr: changes(max by (pod) (process_start_time_seconds{<selector>})[30m:30s]) > 2
   for: 1m
   labels: { severity: warning }
   annotations:
@@ -252,7 +249,7 @@
     max by (pod) (jackdaw_disk_failing{<selector>}) > 0
     or max by (pod) (jackdaw_disk_behind_seconds{<selector>}) > 30
     or sum by (pod) (increase(jackdaw_disk_failures_total{<selector>}[10m])) > 0
-    or sum by (pod) (jackdaw_disk_failures_total{<selector>} and time() - (process_start_time_seconds{<selector>} or jackdaw_process_start_time_seconds{<selector>}) < 600) > 0
+    or sum by (pod) (jackdaw_disk_failures_total{<selector>} and time() - process_start_time_seconds{<selector>} < 600) > 0
   for: 1m
   labels: { severity: warning }
   annotations:

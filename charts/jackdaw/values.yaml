@@ -397,9 +397,6 @@ autoscaling:
   maxReplicas: 9
   # -- Target average CPU usage per pod, in cores. A pod uses one core for requests.
   targetCPU: 700m
-  # -- Deprecated: the target as a percentage of `resources.requests.cpu`. If set, it overrides
-  # `autoscaling.targetCPU`.
-  targetCPUUtilizationPercentage: null
   # -- Seconds of high load before a pod is added, and between two additions. Keep it above the time
   # a new pod needs to copy its data.
   scaleUpSeconds: 180

@@ -77,14 +77,6 @@ const HEAD = [
 /** These columns count slots, which say nothing if no database is sharded. */
 const SLOT_COLUMNS = ['slots', 'in sync', 'out of sync']
 const UNKNOWN = '-'
-/** The fields that a member of 0.6.0 reports under other names. */
-const RENAMED = new Map([
-  ['figures', 'stats'],
-  ['followers', 'replicas'],
-  ['completeSlots', 'inSyncSlots'],
-  ['incompleteSlots', 'outOfSyncSlots'],
-  ['uncopiedSlots', 'slotsWithoutReplica'],
-])
 
 export function addClusterCommand(shell: Shell): void {
   clientCommand(shell, 'cluster', 'list the cluster members; exit code 1 if a slot has no primary')
@@ -131,8 +123,7 @@ async function cluster({ client, terminal, json, options }: Session<{ readonly r
   const words = options.ranges === true ? ['CLUSTER', 'REPORT', 'RANGES'] : ['CLUSTER', 'REPORT']
   const reply = await client.command(words, { idempotent: true })
   if (!Buffer.isBuffer(reply)) throw new ProtocolError('the server did not return a cluster report')
-  const text = reply.toString().replace(/(?<=")\w+(?=":)/g, (field) => RENAMED.get(field) ?? field)
-  const report = JSON.parse(text) as Report
+  const report = JSON.parse(reply.toString()) as Report
   const members = report.members.toSorted((a, b) => (a.name < b.name ? -1 : 1))
   const isSharded = members.every(({ role }) => role === undefined)
   if (json) await terminal.write(`${reply}\n`)

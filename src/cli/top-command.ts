@@ -104,8 +104,7 @@ function tablesOf(report: TopReport): string[] {
         clock(row.atMs),
         row.member,
         ...[row.durationMs, row.queueMs, row.forwardMs, row.executeMs, row.replicateMs].map(milliseconds),
-        // A member of 0.6.0 does not report it.
-        row.waitedFor ?? '',
+        row.waitedFor,
       ],
     ),
     refused('REFUSED COMMAND', false),

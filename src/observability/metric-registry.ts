@@ -10,12 +10,6 @@ import { Counter, collectDefaultMetrics, Gauge, type Metric, Registry } from 'pr
 import { Histogram } from './histogram.ts'
 
 /**
- * The standard metrics that the alerts of 0.6.0 read with the prefix `jackdaw_`, each with its
- * three lines. They are served under both names, because those alerts apply during a rollback.
- */
-const READ_BY_OLD_ALERTS =
-  /^# HELP (process_start_time_seconds|process_resident_memory_bytes|nodejs_eventloop_lag_p99_seconds) (?:.*\n){3}/gm
-/**
  * The interval in ms at which the event loop delay is sampled. The default of 10 ms would cost an
  * idle process half a percent of a core.
  */
@@ -100,9 +94,8 @@ export class Metrics {
   }
 
   /** Returns all metrics in the Prometheus text format. */
-  async text(): Promise<string> {
-    const text = await this.#registry.metrics()
-    return text.replace(READ_BY_OLD_ALERTS, (lines, name) => `${lines}\n${lines.replaceAll(name, `jackdaw_${name}`)}`)
+  text(): Promise<string> {
+    return this.#registry.metrics()
   }
 
   #add(

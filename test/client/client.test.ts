@@ -738,9 +738,8 @@ test('await using closes the client', async () => {
 })
 
 test('an invalidation resolves with the members that did not respond, also after a retry', () => {
-  // The reply of a 0.6.0 server.
-  const partly = '-PARTIAL invalidated, but a-0, a-1 did not respond and will follow later\r\n'
-  const replies = ['+OK unreached: a-0, a-1\r\n', null, partly, '+OK\r\n', '-ERR syntax error\r\n']
+  const partly = '+OK unreached: a-0, a-1\r\n'
+  const replies = [partly, null, partly, '+OK\r\n', '-ERR syntax error\r\n']
   return scene(
     async ({ client }) => {
       assert.equal(await client.invalidateTags(['t']), { unreached: ['a-0', 'a-1'] })

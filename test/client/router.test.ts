@@ -512,12 +512,6 @@ test('a write without replicas or acknowledgement has its own error and is not r
   for (const [reply, type, code, touched] of [
     ['-NOREPLICAS Not enough good replicas to write.', NoReplicasError, 'NO_REPLICAS', 'no'],
     [
-      '-NOREPLICAS Not enough good replicas to write. Other keys of the command were written.',
-      NoReplicasError,
-      'NO_REPLICAS',
-      'yes',
-    ],
-    [
       '-NOTCONFIRMED written, but the replicas did not acknowledge it in time',
       NotConfirmedError,
       'NOT_CONFIRMED',

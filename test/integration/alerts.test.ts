@@ -291,17 +291,15 @@ for (const [alert, series, below, above, forSeconds] of [
   })
 }
 
-test('the alerts read the metrics of a process under their standard names, and under those of 0.6.0', () => {
-  for (const prefix of ['', 'jackdaw_']) {
-    const series = {
-      'container_memory_limit_bytes{}': '100x99',
-      ...(prefix === '' ? { 'container_socket_bytes{}': '3x99' } : {}),
-      [`${prefix}process_resident_memory_bytes{}`]: prefix === '' ? '90x99' : '93x99',
-      [`${prefix}nodejs_eventloop_lag_p99_seconds{}`]: '1x99',
-      [`${prefix}process_start_time_seconds{}`]: '0+30x99',
-    }
-    evaluateSeries(series, firing(600, 'MemoryNearLimit', 'EventLoopSlow', 'RestartLoop'))
+test('the alerts read the metrics of a process under their standard names', () => {
+  const series = {
+    'container_memory_limit_bytes{}': '100x99',
+    'container_socket_bytes{}': '3x99',
+    'process_resident_memory_bytes{}': '90x99',
+    'nodejs_eventloop_lag_p99_seconds{}': '1x99',
+    'process_start_time_seconds{}': '0+30x99',
   }
+  evaluateSeries(series, firing(600, 'MemoryNearLimit', 'EventLoopSlow', 'RestartLoop'))
 })
 
 test('refused Redis commands raise an alert even if none is executed', () => {

@@ -82,9 +82,6 @@ test('there is a metric for the build, and process metrics have their standard n
   assert.ok(lines.includes(`jackdaw_build_info{version="1.2.3",node_version="${process.version}"} 1`))
   assert.ok(lines.some((line) => line.startsWith('process_cpu_seconds_total ')))
   assert.ok(lines.some((line) => line.startsWith('nodejs_eventloop_lag_seconds ')))
-  const forOldAlerts = lines.filter((line) => /^jackdaw_(process|nodejs)_/.test(line))
-  assert.is(forOldAlerts.length, 3)
-  for (const line of forOldAlerts) assert.ok(lines.includes(line.replace('jackdaw_', '')), line)
 })
 
 test('two instances have separate values', async () => {

@@ -206,15 +206,6 @@ manifest before and disappears, Kubernetes sets it to 1, and all pods but one st
 {{- mulf $number (get $units (trimPrefix $number $text) | default 1000) | int64 -}}
 {{- end -}}
 
-{{/* The target of the autoscaler for each pod, in thousandths of a core. */}}
-{{- define "jackdaw.targetMillicores" -}}
-{{- with .Values.autoscaling.targetCPUUtilizationPercentage -}}
-{{- div (mul (include "jackdaw.thousandths" $.Values.resources.requests.cpu) .) 100 | max 1 -}}
-{{- else -}}
-{{- include "jackdaw.thousandths" .Values.autoscaling.targetCPU -}}
-{{- end -}}
-{{- end -}}
-
 {{/* Converts a quantity of memory to bytes. */}}
 {{- define "jackdaw.bytes" -}}
 {{- div (include "jackdaw.thousandths" . | int64) 1000 -}}

@@ -20,7 +20,7 @@ spec:
         container: jackdaw
         target:
           type: AverageValue
-          averageValue: {{ include "jackdaw.targetMillicores" $ }}m
+          averageValue: {{ include "jackdaw.thousandths" $.Values.autoscaling.targetCPU }}m
     {{- with .metrics }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

@@ -31,10 +31,3 @@ tests:
       resources.requests.cpu: null
     asserts:
       - equal: { path: "spec.metrics[0].containerResource.target.averageValue", value: 850m }
-  - it: still accepts a target in percent of the request
-    template: templates/hpa.yaml
-    set:
-      autoscaling: { enabled: true, targetCPUUtilizationPercentage: 40 }
-      resources.requests.cpu: 2
-    asserts:
-      - equal: { path: "spec.metrics[0].containerResource.target.averageValue", value: 800m }

@@ -4,13 +4,6 @@ templates:
 release:
   name: jackdaw
 tests:
-  - it: rejects a target in percent without a CPU request
-    set:
-      autoscaling: { enabled: true, targetCPUUtilizationPercentage: 70 }
-      resources.requests.cpu: null
-    asserts:
-      - failedTemplate:
-          errorMessage: 'autoscaling.targetCPUUtilizationPercentage is set, but resources.requests.cpu is not: use autoscaling.targetCPU'
   - it: rejects a target that the CPU limit does not let a pod exceed
     set:
       autoscaling.enabled: true

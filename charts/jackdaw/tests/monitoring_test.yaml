@@ -37,7 +37,7 @@ tests:
             alert: JackdawMemberMissing
             expr: >-
               min(jackdaw_members{state="alive",namespace="caches",pod=~"jackdaw-[0-9]+"}) < 5
-              unless time() - max(process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"} or jackdaw_process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"}) < 120
+              unless time() - max(process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"}) < 120
             for: 5m
             labels: { severity: warning }
             annotations:
@@ -56,17 +56,17 @@ tests:
           path: "spec.groups[0].rules[2].expr"
           value: >-
             max(jackdaw_members{state="alive",namespace="caches",pod=~"jackdaw-[0-9]+"}) != min(jackdaw_members{state="alive",namespace="caches",pod=~"jackdaw-[0-9]+"})
-            unless time() - max(process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"} or jackdaw_process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"}) < 120
+            unless time() - max(process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"}) < 120
             or sum(jackdaw_slots{role="primary",namespace="caches",pod=~"jackdaw-[0-9]+"}) > 16384
       - equal:
           path: "spec.groups[0].rules[6].expr"
           value: >-
-            (sum(jackdaw_slots_failed_over_total{namespace="caches",pod=~"jackdaw-[0-9]+"} and (time() - (process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"} or jackdaw_process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"}) < 900)) >= 16384)
+            (sum(jackdaw_slots_failed_over_total{namespace="caches",pod=~"jackdaw-[0-9]+"} and (time() - process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"} < 900)) >= 16384)
             and (count(jackdaw_build_info{namespace="caches",pod=~"jackdaw-[0-9]+"} offset 20m) > 0 or max(max_over_time(jackdaw_disk_free_bytes{namespace="caches",pod=~"jackdaw-[0-9]+"}[1d] offset 20m)) > 0)
             unless max(jackdaw_disk_loaded_records{namespace="caches",pod=~"jackdaw-[0-9]+"}) > 0
       - equal:
           path: "spec.groups[0].rules[21].expr"
-          value: changes(max by (pod) (process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"} or jackdaw_process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"})[30m:30s]) > 2
+          value: changes(max by (pod) (process_start_time_seconds{namespace="caches",pod=~"jackdaw-[0-9]+"})[30m:30s]) > 2
   - it: expects at least minReplicas members with an autoscaler
     template: templates/prometheusrule.yaml
     set:

@@ -48,7 +48,7 @@ tests:
       - notMatchRegexRaw: { pattern: WARNING }
   - it: warns about an autoscaler for databases that are not sharded, and about a low target
     set:
-      autoscaling: { enabled: true, targetCPUUtilizationPercentage: 70 }
+      autoscaling: { enabled: true, targetCPU: 175m }
       options.unshardedDatabases: all
     asserts:
       - matchRegexRaw: { pattern: 'More pods will not add throughput' }

@@ -12,7 +12,7 @@
  *
  * The examples assume `const cache = new JackdawClient(...)` and an empty cache.
  */
-import { NotJsonError, OutcomeUnknownError, ServerError } from './errors.ts'
+import { NotJsonError, ServerError } from './errors.ts'
 import { parseInfo, type ServerInfo } from './info.ts'
 import { jsonTextOf, parseJson, toJson } from './json.ts'
 import { type JsonLoadOptions, type LoadCounters, type LoadOptions, Loads } from './loads.ts'
@@ -91,9 +91,8 @@ const CALLS_AT_A_TIME = 64
  */
 const BYTES_AT_A_TIME = 4 * 1024 * 1024
 const DEFAULT_LEASE_MS = 10_000
-/** The members that an INVALIDATE has not reached, in its status and in the error of 0.6.0. */
+/** The members that an INVALIDATE has not reached, in its status. */
 const UNREACHED = /^OK unreached: (.+)/
-const UNREACHED_ERROR = /^PARTIAL invalidated, but (.+) did not respond/
 const NO_KEY = -2
 const NO_EXPIRY = -1
 
@@ -704,17 +703,8 @@ export class JackdawClient {
   }
 
   async #invalidate(command: Command, options: CallOptions): Promise<InvalidationResult> {
-    try {
-      const status = await this.#sender.one(command, { effect: 'repeatable' }, options)
-      return { unreached: UNREACHED.exec(String(status))?.[1]?.split(', ') ?? [] }
-    } catch (error) {
-      // A server of 0.6.0 names the unreached members in an error reply. If the command was
-      // retried, that reply is wrapped in an `OutcomeUnknownError` as its `cause`.
-      const reply = error instanceof OutcomeUnknownError ? error.cause : error
-      const names = reply instanceof ServerError ? UNREACHED_ERROR.exec(reply.message)?.[1] : undefined
-      if (names === undefined) throw error
-      return { unreached: names.split(', ') }
-    }
+    const status = await this.#sender.one(command, { effect: 'repeatable' }, options)
+    return { unreached: UNREACHED.exec(String(status))?.[1]?.split(', ') ?? [] }
   }
 
   async #raw(commands: readonly Command[], options: RepeatOptions): Promise<Reply[]> {

@@ -62,11 +62,11 @@ export class ServerError extends JackdawError {
 
 /**
  * The write was refused, because the option `ack` requires a replica to acknowledge it and no
- * replica is reachable. Nothing was written, unless `touched` is `yes`.
+ * replica is reachable. Nothing was written.
  */
 export class NoReplicasError extends ServerError {
   constructor(text: string) {
-    super(text, 'NoReplicasError', 'NO_REPLICAS', text.includes(PARTLY) ? 'yes' : 'no')
+    super(text, 'NoReplicasError', 'NO_REPLICAS', 'no')
   }
 }
 
@@ -103,12 +103,6 @@ export function serverErrorOf(text: string): ServerError {
 function replyCodeOf(text: string): string {
   return /^\S*/.exec(text)?.[0] ?? ''
 }
-
-/**
- * The `NOREPLICAS` error of a 0.6.0 server contains this text if a command with several keys has
- * written some of them. Later servers reply with `OUTCOMEUNKNOWN`.
- */
-const PARTLY = 'were written'
 
 /** The codes after which data may have changed, as in the server's catalogue of errors. */
 const TOUCHED: ReadonlyMap<string, Touched> = new Map([

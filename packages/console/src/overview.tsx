@@ -37,7 +37,7 @@ export interface OverviewProps {
 }
 
 export function OverviewView({ overview, history, isStale, byMember, setByMember }: OverviewProps): JSX.Element {
-  const { members, absent = [], events, slots, forwarding, advice, isSharded } = overview
+  const { members, absent, events, slots, forwarding, advice, isSharded } = overview
   const numbers = new MemberNumbers([...members.map(({ name }) => name), ...absent])
   const isEmpty = members.every(({ keys }) => keys === 0 || keys === null)
   return (

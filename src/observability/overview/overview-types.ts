@@ -120,8 +120,8 @@ export interface Overview {
   readonly nowMs: number
   readonly verdict: Verdict
   readonly members: readonly ShownMember[]
-  /** The expected members that have stopped or never started. A member of 0.6.0 omits this. */
-  readonly absent?: readonly string[]
+  /** The expected members that have stopped or never started. */
+  readonly absent: readonly string[]
   readonly slots: readonly SlotGroup[]
   /**
    * The slot ranges without an in-sync replica, as first and last slot. A long list is truncated.

@@ -148,14 +148,4 @@ test('without sharded databases, roles replace the slots, and empty slots do not
   assert.equal([code, stderr], [0, 'seen by a: primary b, 1 replica in sync\n'])
 })
 
-test('the report of a member of 0.6.0 is printed too', async () => {
-  const followers = [{ lagMs: 4, backlogBytes: 5, incompleteSlots: 6 }]
-  const figures = { ready: true, completeSlots: 1, entries: 2, bytes: 3, followers }
-  const member = { name: 'a', state: 'alive', zone: '', slots: 9, addresses: { gossip: 'a:1' }, figures }
-  const report = { seenBy: 'a', slots: 9, unservedSlots: 0, uncopiedSlots: 7, members: [member, member] }
-  const server = await ScriptedServer.start((_, peer) => peer.send(bulk(JSON.stringify(report))))
-  const { stdout, stderr } = await jackdaw(['cluster'], { addresses: server.address }).finally(() => server.close())
-  assert.match(stdout + stderr, /yes +9 +1 +2 +3 +4 +5 +6 .* 7 without an in-sync replica/s)
-})
-
 test.run()

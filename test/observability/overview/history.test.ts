@@ -50,7 +50,7 @@ test('a sample has the rates since the last one, and is taken once in each step'
   assert.equal(history.after(1001), [])
 })
 
-test('errors follow the figures of 0.6.0, and no rate of requests is negative', () => {
+test('errors are the last figure, and no rate of requests is negative', () => {
   const history = new History([1])
   history.tick(START_MS, () => counters({}))
   history.tick(START_MS + STEP_MS, () => counters({ errors: 50, requests: { http: 5, resp: -5, text: 0, grpc: 0 } }))
