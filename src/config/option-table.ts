@@ -438,7 +438,8 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: 30_000,
     doc:
       'How long a starting member waits for expected members that it cannot reach. Then it serves without them, unless Kubernetes reports ' +
-      'one of them as ready. It does not wait for pods that are not running. With a data directory, `maxAbsenceMs` applies too.',
+      'one of them as ready. It does not wait for pods that are not running. With a data directory, `maxAbsenceMs` applies too. With DNS, a member that ' +
+      'meets nobody first waits this long for cached responses to expire, so keep it at least as long as their TTL.',
     higher: 'members that find each other late still start as one cache; a member that is alone serves later',
     lower:
       'a member that is alone serves earlier; members that find each other later start as separate caches, of which one wins for each slot',

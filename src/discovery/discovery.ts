@@ -51,8 +51,8 @@ export interface DiscoverySnapshot {
   /** The revision to which the StatefulSet updates its pods. Not set once it is deleted. */
   readonly revision?: string
   /**
-   * False until the source has responded. `candidates` and `wanted` are empty then and mean
-   * nothing.
+   * False until the source has given a response that can be trusted. Until then, `candidates` may
+   * lack any member, and only serve as seeds.
    */
   readonly isLoaded: boolean
 }
@@ -96,6 +96,8 @@ export interface Discovery {
    * callback throws, the exception is logged and discovery continues.
    */
   start(events: DiscoveryEvents): void
+  /** Tells the source that gossip knows a live member with this address. */
+  foundPeer?(address: Address): void
   /** Stops the source. No callback comes after this call. */
   close(): void
 }

@@ -7,10 +7,15 @@
  * candidates have no names, except for this member. DNS does not tell which members the cluster
  * should have, or which were deleted.
  *
- * Empty responses and errors have no effect. If all responses for a few seconds contain only this
- * member's address, this member concludes that it is alone and may take all slots. It waits these
- * seconds because the addresses of pods that start together appear one after the other. Lookups are
- * frequent until another member is known.
+ * A response can be cached, or lack an SRV target whose lookup has failed. It may then omit the
+ * members that have the cache. So the addresses serve as seeds at once, but discovery counts as
+ * loaded only after one of two events:
+ *
+ * - Gossip has found a peer.
+ * - DNS has responded for longer than `startWaitMs`, so that a cached response has expired, and the
+ *   latest response is complete. The system's resolver does not tell the TTL of an address.
+ *
+ * Empty responses and errors have no effect. Lookups are frequent until another member is known.
  */
 import { type LookupAddress, lookup, resolveSrv } from 'node:dns'
 import { isIPv6 } from 'node:net'
@@ -51,17 +56,14 @@ export interface DnsDiscoveryOptions {
   readonly ownHosts: readonly string[]
   /** The gossip port of this member, and of all others unless SRV records say otherwise. */
   readonly gossipPort: number
+  /** For how long a response may have been cached. */
+  readonly startWaitMs: number
 }
 
 /** Interval of DNS lookups once another member is known, with a jitter of up to a quarter. */
 const ASK_MS = 10_000
 const ASK_ALONE_MS = 1_000
 const MIN_RETRY_MS = 250
-/**
- * How long all DNS responses must contain only this member's own address before this member
- * concludes that it is alone.
- */
-const ALONE_AFTER_MS = 3_000
 /**
  * Limit for the addresses that are used from a DNS response. The rest can be ignored, because
  * contact with one member is enough to learn of all others.
@@ -75,6 +77,11 @@ export class DnsDiscovery implements Discovery {
   #timer: Timer | null = null
   #failures = 0
   #told = ''
+  #others: readonly Address[] = []
+  #isLoaded = false
+  /** When the running lookup began, and when the first response arrived, in monotonic ms. */
+  #askedMs = 0
+  #firstResponseMs: number | null = null
   /** Since when all DNS responses have had only this member's address, or `null`. */
   #aloneSinceMs: number | null = null
   #closed = false
@@ -89,6 +96,14 @@ export class DnsDiscovery implements Discovery {
     this.#askIn(0)
   }
 
+  foundPeer(address: Address): void {
+    if (this.#isLoaded) return
+    this.#isLoaded = true
+    // If no other address were listed, this member could start alone before it has joined the peer.
+    if (this.#others.length === 0) this.#others = [address]
+    this.#options.clock.soon(() => this.#tell())
+  }
+
   close(): void {
     this.#closed = true
     this.#timer?.cancel()
@@ -100,36 +115,33 @@ export class DnsDiscovery implements Discovery {
   }
 
   #ask(): void {
-    const { resolver, dnsName, gossipPort } = this.#options
+    const { clock, resolver, dnsName, gossipPort } = this.#options
+    this.#askedMs = clock.now()
     if (dnsName.startsWith('_')) {
       resolver.services(dnsName, (error, services) => {
         if (error !== null) this.#failed(error)
-        else this.#askTargets(services.slice(0, MAX_ADDRESSES), [])
+        else this.#askTargets(services.slice(0, MAX_ADDRESSES), [], null)
       })
       return
     }
     resolver.addresses(dnsName, (error, hosts) => {
-      if (error !== null) this.#failed(error)
-      else this.#found(hosts.slice(0, MAX_ADDRESSES).map((host) => ({ name: host, port: gossipPort })))
+      this.#found(servicesOf(hosts, gossipPort), error)
     })
   }
 
   /**
    * Resolves the targets of SRV records, one at a time, because each lookup blocks a thread of the
-   * libuv pool. Targets without an address are left out.
+   * libuv pool. `failure` is the first error of these lookups.
    */
-  #askTargets(services: readonly Service[], found: readonly Service[]): void {
+  #askTargets(services: readonly Service[], found: readonly Service[], failure: Error | null): void {
     const [next, ...rest] = services
     if (next === undefined) {
-      this.#found(found)
+      this.#found(found, failure)
       return
     }
     if (this.#closed) return
-    this.#options.resolver.addresses(next.name, (_error, hosts) => {
-      this.#askTargets(rest, [
-        ...found,
-        ...hosts.slice(0, MAX_ADDRESSES).map((host) => ({ name: host, port: next.port })),
-      ])
+    this.#options.resolver.addresses(next.name, (error, hosts) => {
+      this.#askTargets(rest, [...found, ...servicesOf(hosts, next.port)], failure ?? error)
     })
   }
 
@@ -143,43 +155,48 @@ export class DnsDiscovery implements Discovery {
 
   /**
    * Reports the addresses that a DNS lookup has found, and schedules the next lookup. The `name` of
-   * each item is an IP address.
+   * each item is an IP address. With a `failure`, addresses are missing.
    */
-  #found(found: readonly Service[]): void {
+  #found(found: readonly Service[], failure: Error | null): void {
     if (this.#closed) return
     if (found.length === 0) {
-      this.#failed(new Error('the response has no address'))
+      this.#failed(failure ?? new Error('the response has no address'))
       return
     }
-    this.#failures = 0
-    const { advertiseHost, clock, gossipPort } = this.#options
+    const { advertiseHost, clock, gossipPort, startWaitMs } = this.#options
     // If the response has addresses of this member's IP version, only those are used. Otherwise a
     // peer with both an IPv4 and an IPv6 address would be counted as two members.
     const alike = found.filter(({ name }) => isIPv6(name) === isIPv6(advertiseHost))
     const usable = alike.length > 0 ? alike : found
     const isOwn = ({ name, port }: Service): boolean => port === gossipPort && this.#ownHosts.has(name)
     const others = [...new Set(usable.filter((one) => !isOwn(one)).map(addressOf))].sort().slice(0, MAX_ADDRESSES)
-    if (others.length > 0) {
-      this.#aloneSinceMs = null
-      this.#tell(others)
-      this.#askIn(ASK_MS)
-      return
+    this.#firstResponseMs ??= clock.now()
+    const isAlone = others.length === 0 && failure === null
+    this.#aloneSinceMs = isAlone ? (this.#aloneSinceMs ?? clock.now()) : null
+    const isFresh = failure === null && this.#askedMs - (this.#aloneSinceMs ?? this.#firstResponseMs) > startWaitMs
+    if (others.length > 0 || isFresh) {
+      this.#others = others
+      this.#isLoaded ||= isFresh
+      this.#tell()
     }
-    this.#aloneSinceMs ??= clock.now()
-    if (clock.now() - this.#aloneSinceMs >= ALONE_AFTER_MS) this.#tell([])
-    this.#askIn(ASK_ALONE_MS)
+    if (failure !== null) this.#failed(failure)
+    else {
+      this.#failures = 0
+      this.#askIn(this.#isLoaded && !isAlone ? ASK_MS : ASK_ALONE_MS)
+    }
   }
 
-  #tell(others: readonly Address[]): void {
-    const id = others.join() || 'alone'
-    if (id === this.#told) return
+  #tell(): void {
+    const [others, isLoaded] = [this.#others, this.#isLoaded]
+    const id = [isLoaded, ...others].join()
+    if (this.#closed || id === this.#told) return
     this.#told = id
     const { logger, self, advertiseHost, gossipPort } = this.#options
     const own = candidate(self, addressOf({ name: advertiseHost, port: gossipPort }))
     const candidates = [own, ...others.map((address) => candidate(null, address))]
     logger.debug({ addresses: others.length }, 'DNS lookup succeeded')
     try {
-      this.#events?.changed({ candidates, wanted: [self], isLoaded: true })
+      this.#events?.changed({ candidates, wanted: [self], isLoaded })
     } catch (error) {
       logger.error({ err: error }, 'internal error in a discovery listener')
     }
@@ -213,6 +230,10 @@ export function ownHosts(): readonly string[] {
 
 function candidate(name: string | null, address: Address): Candidate {
   return { name, address, uid: '', isStopped: false, stopping: false }
+}
+
+function servicesOf(hosts: readonly string[], port: number): Service[] {
+  return hosts.slice(0, MAX_ADDRESSES).map((name) => ({ name, port }))
 }
 
 function addressOf({ name, port }: Service): Address {

@@ -85,6 +85,7 @@ function scene(options: Partial<DnsDiscoveryOptions> = {}): Scene {
     advertiseHost: '10.0.0.1',
     ownHosts: ['127.0.0.1', '10.0.0.1', 'fd00::1'],
     gossipPort: 7946,
+    startWaitMs: 3_000,
     ...options,
   })
   const heard: DiscoverySnapshot[] = []
@@ -111,7 +112,7 @@ test('other members are candidates without names, and this member has its own na
     {
       candidates: [one('a', '10.0.0.1:7946'), one(null, '10.0.0.2:7946')],
       wanted: ['a'],
-      isLoaded: true,
+      isLoaded: false,
     },
   ])
 })
@@ -120,10 +121,11 @@ test('the same addresses in another order are no change', () => {
   const { clock, resolver, heard, start } = scene()
   resolver.hosts.set(NAME, ['10.0.0.2', '10.0.0.3'])
   start()
-  clock.advance(100)
+  clock.advance(5_000)
+  heard.length = resolver.asked.length = 0
   resolver.hosts.set(NAME, ['10.0.0.3', '10.0.0.2', '10.0.0.1'])
   clock.advance(60_000)
-  assert.is(heard.length, 1)
+  assert.is(heard.length, 0)
   assert.ok(resolver.asked.length >= 5 && resolver.asked.length <= 9, `asked ${resolver.asked.length} times`)
 })
 
@@ -187,7 +189,7 @@ test('while DNS fails, queries are less frequent and one warning is logged', () 
   assert.is(logged.length, 2)
 })
 
-test('a member is alone if all results of three seconds contain only itself', () => {
+test('a member is alone if all results of startWaitMs contain only itself', () => {
   const { clock, resolver, heard, start } = scene()
   resolver.hosts.set(NAME, ['10.0.0.1'])
   start()
@@ -209,30 +211,24 @@ test('another pod that appears meanwhile ends this state', () => {
   clock.advance(2_000)
   resolver.hosts.set(NAME, ['10.0.0.1', '10.0.0.2'])
   clock.advance(3_000)
-  assert.is(heard.length, 1)
+  assert.ok(heard.every(({ candidates }) => candidates.length === 2))
   assert.equal(addresses(), ['10.0.0.1:7946', '10.0.0.2:7946'])
 })
 
-test('the three seconds start again after another member was present', () => {
-  const { clock, resolver, heard, start } = scene()
+test('that wait starts again after another member was present', () => {
+  const { clock, resolver, addresses, start } = scene()
   resolver.hosts.set(NAME, ['10.0.0.1'])
   start()
   clock.advance(2_000)
   resolver.hosts.set(NAME, ['10.0.0.1', '10.0.0.2'])
-  clock.advance(2_000)
+  clock.advance(3_000)
   resolver.hosts.set(NAME, ['10.0.0.1'])
-  clock.runUntilTrue(
-    () => resolver.asked.at(-1) === NAME && heard.length === 1,
-    1_000,
-    'the other listener to be notified',
-  )
-  // The next query starts after at least 7.5 s. Then three seconds must pass.
   const asked = resolver.asked.length
   clock.runUntilTrue(() => resolver.asked.length > asked, 15_000, 'another query')
   clock.advance(2_000)
-  assert.is(heard.length, 1)
+  assert.is(addresses()?.length, 2)
   clock.advance(4_000)
-  assert.is(heard.length, 2)
+  assert.is(addresses()?.length, 1)
 })
 
 test('the same machine with another port is another member', () => {
@@ -247,7 +243,7 @@ test('the same machine with another port is another member', () => {
   assert.equal(addresses(), ['10.0.0.1:7946', '127.0.0.1:7956'])
 })
 
-test('SRV records have ports, and a target without an address is ignored', () => {
+test('SRV records have ports, and a failed target does not hide the others', () => {
   const { clock, resolver, addresses, start } = scene({ dnsName: '_gossip._udp.svc' })
   resolver.records.set('_gossip._udp.svc', [
     { name: 'a.svc', port: 7946 },
@@ -299,8 +295,8 @@ test('an error of a listener is logged, and discovery continues', () => {
   clock.advance(100)
   resolver.hosts.set(NAME, ['10.0.0.3'])
   clock.advance(15_000)
-  assert.is(told, 2)
-  assert.is(logged.length, 2)
+  assert.is(told, 3, 'both lists, and that the second one is trusted')
+  assert.is(logged.length, 3)
 })
 
 test('the system resolves localhost, and has its own addresses', async () => {

@@ -35,6 +35,24 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'second-cache.test.ts',
     test: 'a replaced pod that reaches no ready pod stays unready',
   },
+  'cached-dns-trusted': {
+    consequence: 'a member starts a second cache, because its DNS server has cached an earlier response',
+    rewrites: [{ file: 'discovery/dns.ts', find: '> startWaitMs', replace: '> 3000' }],
+    file: '../discovery/dns-node.test.ts',
+    test: 'a response that is cached for 30 s starts no second cache',
+  },
+  'failed-srv-target-ignored': {
+    consequence: 'a member starts a second cache, because it cannot resolve the other members',
+    rewrites: [{ file: 'discovery/dns.ts', find: 'failure ?? error', replace: 'null' }],
+    file: '../discovery/dns-node.test.ts',
+    test: 'a failed lookup of an SRV target starts no second cache',
+  },
+  'peer-waits-for-dns': {
+    consequence: 'members that have met stay unready while their DNS lookups fail',
+    rewrites: [{ file: 'discovery/dns.ts', find: 'if (this.#isLoaded) return', replace: 'return' }],
+    file: '../discovery/dns-node.test.ts',
+    test: 'a member that has found a peer starts despite',
+  },
   'gate-stays-open': {
     consequence: 'a new pod that is cut off during its copy becomes ready, and the update empties the cache',
     rewrites: [{ file: 'node/start-gate.ts', find: ' && pods.length < this.#ready.length', replace: '' }],
