@@ -48,6 +48,11 @@ export interface DiscoverySnapshot {
    * the local member and the static seeds, if there are any.
    */
   readonly wanted: readonly string[]
+  /**
+   * The members that have a volume, including those that were scaled down. `null` while they are
+   * unknown. Set only for a store with volumes on Kubernetes.
+   */
+  readonly withVolume?: readonly string[] | null
   /** The revision to which the StatefulSet updates its pods. Not set once it is deleted. */
   readonly revision?: string
   /**

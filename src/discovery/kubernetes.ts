@@ -3,6 +3,7 @@
  *
  * list-watch.ts keeps two collections up to date: the pods with a label, and the StatefulSet.
  * statefulset-pods.ts evaluates them. This file connects both to the listener and to the API.
+ * A store with volumes also watches the claims (volume-claims.ts), but is loaded without them.
  *
  * Only `KubeConfig` of the client library is used. It finds the API server, its certificates, and
  * the token of the service account, which it reads again every minute. Requests use `node:https`
@@ -14,6 +15,7 @@
  */
 import http from 'node:http'
 import https from 'node:https'
+import { isDeepStrictEqual } from 'node:util'
 import { KubeConfig } from '@kubernetes/client-node'
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -21,7 +23,8 @@ import type { Random } from '../lib/random.ts'
 import type { ApiCall, ApiCollection, ApiEvent, ApiFailure, ApiPage, ApiSource, WatchHandlers } from './api-source.ts'
 import type { Discovery, DiscoveryEvents, PodLabels } from './discovery.ts'
 import { ListWatch } from './list-watch.ts'
-import { type StateChange, StatefulSetPods } from './statefulset-pods.ts'
+import { type StateChange, StatefulSetPods, UNCHANGED } from './statefulset-pods.ts'
+import { VolumeClaims } from './volume-claims.ts'
 
 /** Limit for the response with one page of a list, which has up to a hundred pods. */
 const MAX_PAGE_BYTES = 32 * 1024 * 1024
@@ -58,6 +61,8 @@ export interface KubernetesDiscoveryOptions {
    * effect only if `serviceLabel` is set too.
    */
   readonly primaryLabel?: string | undefined
+  /** Whether to report which pods have a volume. */
+  readonly watchesVolumes?: boolean
 }
 
 export class KubernetesDiscovery implements Discovery {
@@ -66,6 +71,9 @@ export class KubernetesDiscovery implements Discovery {
   readonly #state: StatefulSetPods
   readonly #pods: ListWatch
   readonly #statefulSet: ListWatch
+  readonly #claims: VolumeClaims | undefined
+  readonly #claimWatch: ListWatch | undefined
+  #toldWithVolume: readonly string[] | null | undefined
   #events: DiscoveryEvents | null = null
   #heard = false
 
@@ -111,10 +119,28 @@ export class KubernetesDiscovery implements Discovery {
         event: (event) => this.#statefulSetEvent(event),
       },
     })
+    if (options.watchesVolumes !== true) return
+    const claims = new VolumeClaims(statefulSet)
+    this.#claims = claims
+    this.#claimWatch = new ListWatch({
+      ...shared,
+      collection: { path: `/api/v1/namespaces/${space}/persistentvolumeclaims` },
+      events: {
+        listed: (items) => {
+          claims.listed(items)
+          this.#tell(UNCHANGED)
+        },
+        event: ({ type, object }) => {
+          claims.claimSeen(object, type !== 'DELETED')
+          this.#tell(UNCHANGED)
+        },
+      },
+    })
   }
 
   start(events: DiscoveryEvents): void {
     this.#events = events
+    this.#claimWatch?.start()
     this.#pods.start()
     this.#statefulSet.start()
   }
@@ -123,6 +149,7 @@ export class KubernetesDiscovery implements Discovery {
     this.#events = null
     this.#pods.close()
     this.#statefulSet.close()
+    this.#claimWatch?.close()
   }
 
   #podsListed(items: readonly unknown[], selector: string): void {
@@ -137,7 +164,13 @@ export class KubernetesDiscovery implements Discovery {
   }
 
   #statefulSetEvent({ type, object }: ApiEvent): void {
-    this.#tell(type === 'DELETED' ? this.#state.statefulSetDeleted() : this.#state.statefulSetSeen(object))
+    if (type === 'DELETED') this.#tell(this.#state.statefulSetDeleted())
+    else this.#statefulSetSeen(object)
+  }
+
+  #statefulSetSeen(object: unknown): void {
+    this.#claims?.statefulSetSeen(object)
+    this.#tell(this.#state.statefulSetSeen(object))
   }
 
   #statefulSetListed(items: readonly unknown[], name: string): void {
@@ -145,17 +178,19 @@ export class KubernetesDiscovery implements Discovery {
       this.#logger.warn({ statefulSet: name }, 'StatefulSet not found, keeping its last known size')
       this.#tell(this.#state.statefulSetDeleted())
     }
-    for (const item of items) this.#tell(this.#state.statefulSetSeen(item))
+    for (const item of items) this.#statefulSetSeen(item)
   }
 
   /**
-   * Reports a change of the pods to the listener. Deleted pods are reported first, so that the
+   * Reports a change of the pods or their volumes. Deleted pods are reported first, so that the
    * listener learns of a deletion before it sees a new pod with the same name.
    */
   #tell(change: StateChange): void {
     for (const { name, uid } of change.gone) this.#call((events) => events.gone(name, uid))
-    if (!change.changed) return
-    const snapshot = this.#state.snapshot()
+    const withVolume = this.#claims?.pods
+    if (!change.changed && isDeepStrictEqual(withVolume, this.#toldWithVolume)) return
+    this.#toldWithVolume = withVolume
+    const snapshot = { ...this.#state.snapshot(), ...(withVolume === undefined ? {} : { withVolume }) }
     if (!snapshot.isLoaded) return
     if (!this.#heard)
       this.#logger.info({ pods: snapshot.candidates.length, wanted: snapshot.wanted.length }, 'Kubernetes state loaded')
@@ -176,7 +211,7 @@ export class KubernetesDiscovery implements Discovery {
 
 /**
  * Accesses the API server with the service account of this pod, which needs `list` and `watch` on
- * pods and StatefulSets of the namespace. Throws if the process does not run in a pod.
+ * the collections above. Throws if the process does not run in a pod.
  */
 export function inClusterSource(): ApiSource {
   const config = new KubeConfig()

@@ -69,7 +69,7 @@ interface Pod extends Candidate {
   readonly name: string
 }
 
-const UNCHANGED: StateChange = { changed: false, gone: [] }
+export const UNCHANGED: StateChange = { changed: false, gone: [] }
 
 /** The fields of a pod that are used. All may be missing. */
 interface PodObject {

@@ -17,6 +17,9 @@ import type { FeatureLevel } from './feature-level.ts'
 import { MAX_UNKNOWN_PROCESSES, NOT_RUNNING_MS, UNKNOWN_PROCESS_MS } from './options.ts'
 import { VoterList } from './voter-list.ts'
 
+/** Stands for the members that may have a volume, until Kubernetes has listed the claims. */
+const UNLISTED_VOLUMES = 'unlisted volumes'
+
 export interface ClusterMembersOptions {
   readonly name: string
   /** Number of copies in addition to the primary. */
@@ -219,6 +222,20 @@ export class ClusterMembers implements Members {
 
   isScaledDown(name: string): boolean {
     return this.#ring.isUnwanted(name)
+  }
+
+  withVolume(): readonly string[] {
+    const { withVolume = [] } = this.#snapshot
+    return withVolume ?? [UNLISTED_VOLUMES]
+  }
+
+  adviceFor(awaited: readonly string[]): string {
+    const remedy = awaited.includes(UNLISTED_VOLUMES)
+      ? 'this store has no data, and Kubernetes has not told it whether other volumes have: let the pod list and watch persistentvolumeclaims'
+      : awaited.some((name) => this.isScaledDown(name))
+        ? 'scale up again, because pods that were scaled down have kept their volumes'
+        : 'start the absent members'
+    return `${remedy}, or give up that data with CLUSTER FAILOVER TAKEOVER`
   }
 
   hasSuccessor(): boolean {

@@ -1,7 +1,7 @@
 /**
  * FakeApiServer: the part of the Kubernetes API that discovery uses, over real HTTP on a free port.
  *
- * It stores pods and StatefulSets, numbers their changes, returns lists in pages of a snapshot, and
+ * It stores objects, numbers their changes, returns lists in pages of a snapshot, and
  * streams watches as JSON lines from any known version. It can reject or delay requests, forget its
  * history and stop. It ignores selectors.
  */
@@ -10,7 +10,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { Socket } from 'node:net'
 import { freePorts } from '../support/free-ports.ts'
 
-export type Kind = 'pods' | 'statefulsets'
+export type Kind = 'pods' | 'statefulsets' | 'persistentvolumeclaims'
 
 export interface ApiObject {
   readonly metadata: { readonly name: string; readonly uid: string; readonly [field: string]: unknown }
@@ -40,9 +40,17 @@ export class FakeApiServer {
   #version = 100
   #oldest = 100
   readonly #sockets = new Set<Socket>()
-  readonly #objects: Record<Kind, Map<string, ApiObject>> = { pods: new Map(), statefulsets: new Map() }
+  readonly #objects: Record<Kind, Map<string, ApiObject>> = {
+    pods: new Map(),
+    statefulsets: new Map(),
+    persistentvolumeclaims: new Map(),
+  }
   readonly #changes: Change[] = []
-  readonly #watches: Record<Kind, Set<ServerResponse>> = { pods: new Set(), statefulsets: new Set() }
+  readonly #watches: Record<Kind, Set<ServerResponse>> = {
+    pods: new Set(),
+    statefulsets: new Set(),
+    persistentvolumeclaims: new Set(),
+  }
   readonly #snapshots = new Map<string, { items: ApiObject[]; version: number }>()
 
   get url(): string {
@@ -141,7 +149,8 @@ export class FakeApiServer {
 
   #handle(request: IncomingMessage, response: ServerResponse): void {
     const url = new URL(request.url ?? '/', this.url)
-    const kind: Kind = url.pathname.endsWith('/pods') ? 'pods' : 'statefulsets'
+    const kind =
+      (['pods', 'persistentvolumeclaims'] as const).find((one) => url.pathname.endsWith(one)) ?? 'statefulsets'
     const watch = url.searchParams.get('watch') === 'true'
     const seen: SeenRequest = {
       kind,
@@ -217,4 +226,14 @@ export function statefulSetObject(replicas: number, ordinals?: { start: number }
     metadata: { name: 'jackdaw', uid: 'set' },
     spec: ordinals === undefined ? { replicas } : { replicas, ordinals },
   }
+}
+
+/** A StatefulSet whose pods each have a claim from the template `data`. */
+export function withVolumes(statefulSet: ApiObject): ApiObject {
+  const volumeClaimTemplates = [{ metadata: { name: 'data' } }]
+  return { ...statefulSet, spec: { ...(statefulSet['spec'] as object), volumeClaimTemplates } }
+}
+
+export function claimObject(name: string, isBound: boolean = true): ApiObject {
+  return { metadata: { name, uid: name }, spec: isBound ? { volumeName: `volume-${name}` } : {} }
 }

@@ -16,7 +16,7 @@ import type { DiscoveryEvents, DiscoverySnapshot } from '../../src/discovery/dis
 import { inClusterSource, KubernetesDiscovery, kubernetesSource } from '../../src/discovery/kubernetes.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { PATIENCE_MS } from '../support/until.ts'
-import { FakeApiServer, podObject, refuse, statefulSetObject } from './fake-api-server.ts'
+import { claimObject, FakeApiServer, podObject, refuse, statefulSetObject, withVolumes } from './fake-api-server.ts'
 
 const test = suite('discovery by Kubernetes')
 
@@ -44,7 +44,7 @@ class World {
   readonly #accepted = new Map<string, boolean>()
   #discovery: KubernetesDiscovery | null = null
 
-  discovery(user: object = {}, serviceLabel?: string): KubernetesDiscovery {
+  discovery(user: object = {}, serviceLabel?: string, watchesVolumes: boolean = false): KubernetesDiscovery {
     const config = new KubeConfig()
     config.loadFromOptions({
       clusters: [{ name: 'fake', server: this.server.url, skipTLSVerify: true }],
@@ -65,6 +65,7 @@ class World {
       selfUid: 'uid-0',
       gossipPort: 7946,
       serviceLabel,
+      watchesVolumes,
     })
     return this.#discovery
   }
@@ -646,6 +647,43 @@ scenario('the token is read from its file, and a missing file is an error with r
 
 test('outside a cluster, the in-cluster configuration throws', () => {
   assert.throws(() => inClusterSource(), /the Kubernetes API address is unknown/)
+})
+
+const CLAIMS = 'persistentvolumeclaims'
+
+scenario('the bound claims of the StatefulSet tell which pods have a volume', async (world) => {
+  const { server } = world
+  const told = (pods: string): Promise<void> =>
+    world.until(pods, () => world.snapshots.at(-1)?.withVolume?.join() === pods)
+  server.put('statefulsets', withVolumes(statefulSetObject(1)))
+  for (const name of ['data-jackdaw-0', 'data-jackdaw-2', 'data-old-jackdaw-3', 'logs-jackdaw-4', 'data-jackdaw-x-5'])
+    server.put(CLAIMS, claimObject(name))
+  server.put(CLAIMS, claimObject('data-jackdaw-1', false))
+  world.discovery({}, undefined, true).start(world.events)
+  await told('jackdaw-0,jackdaw-2')
+  server.put(CLAIMS, claimObject('data-jackdaw-1'))
+  await told('jackdaw-0,jackdaw-1,jackdaw-2')
+  const before = world.snapshots.length
+  server.put(CLAIMS, claimObject('of-another-application'))
+  server.remove(CLAIMS, 'data-jackdaw-2')
+  await told('jackdaw-0,jackdaw-1')
+  assert.is(world.snapshots.length, before + 1)
+})
+
+scenario('without the permission for claims, discovery is loaded, and the volumes are unknown', async (world) => {
+  const { server, snapshots } = world
+  server.intercept = ({ kind }, response) => {
+    if (kind === CLAIMS) refuse(response, 403, 'forbidden')
+    return kind === CLAIMS
+  }
+  world.discovery({}, undefined, true).start(world.events)
+  await world.watching()
+  assert.equal(snapshots.at(-1)?.withVolume, [], 'a StatefulSet without templates has no claims')
+  server.put('statefulsets', withVolumes(statefulSetObject(3)))
+  await world.until('unknown volumes', () => snapshots.at(-1)?.withVolume === null)
+  assert.ok(snapshots.at(-1)?.isLoaded)
+  server.intercept = null
+  await world.until('the list', () => snapshots.at(-1)?.withVolume?.length === 0, 10)
 })
 
 test.run()

@@ -311,6 +311,7 @@ function verdictOf({ volumes }: State, answers: readonly Answer[], absent: reado
   return judge(answers, {
     absent,
     running: absent,
+    withVolume: [],
     mayReturn: (name) => absent.includes(name),
     refuses: true,
     hasVolumes: volumes !== 'none',

@@ -13,7 +13,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Gossip } from '../../src/server/gossip-port.ts'
 import { GrpcStreams } from '../../src/transport/grpc.ts'
-import { podObject } from '../discovery/fake-api-server.ts'
+import { claimObject, podObject, statefulSetObject, withVolumes } from '../discovery/fake-api-server.ts'
 import { TestCa } from '../support/certificates.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { call, raw } from '../support/http-client.ts'
@@ -147,6 +147,21 @@ test('a pod watches its own release, and sets its labels', async () => {
   assert.match(asked.join('\n'), /shop\/statefulsets .*name=jackdaw/)
 })
 
+test('an empty store waits for the claim of a pod that was scaled down, and a cache does not', async () => {
+  await using servers = new Servers()
+  const api = await servers.kubernetes()
+  api.put('statefulsets', withVolumes(statefulSetObject(1)))
+  api.put('persistentvolumeclaims', claimObject('data-jackdaw-2'))
+  const cache = await servers.ready([...podFlags(0), `--data-dir=${servers.folder}/cache`])
+  await servers.finish(cache.stop())
+  assert.equal(api.listsOf('persistentvolumeclaims'), [])
+  const store = await servers.start([...podFlags(0), '--profile=store', `--data-dir=${servers.folder}/store`])
+  await servers.until(() => store.server.ready().reason.includes('the data of jackdaw-2: scale up again'))
+  assert.match(store.log.join('\n'), /warn slots wait for absent members.*scale up again.*TAKEOVER/)
+  api.remove('persistentvolumeclaims', 'data-jackdaw-2')
+  await servers.until(() => store.server.ready().ok)
+})
+
 test('a forwarded request fails after forwardTimeoutMs, and is logged from slowRequestMs on', async () => {
   await using servers = new Servers()
   const [a, b] = await servers.cluster(2, ['--forward-timeout-ms=700', '--slow-request-ms=500'])
@@ -171,7 +186,8 @@ test('after a stop of all members, a cache waits maxAbsenceMs for a data directo
   assert.match(members.map(({ log }) => log.at(-1)).join(), 'info stopped: the remaining slots stay in the data')
   const a = await servers.start(flags[0])
   await servers.pass(10_000)
-  assert.equal(a.server.ready(), { ok: false, reason: 'waiting for the data of b' })
+  assert.is(a.server.ready().ok, false)
+  assert.match(a.server.ready().reason, 'waiting for the data of b: start the absent members')
   assert.match(JSON.stringify(await a.json('/console/overview')), 'of the keys wait for b.')
   await servers.pass(5000)
   assert.ok(a.server.ready().ok)

@@ -92,6 +92,8 @@ interface Watcher {
   /** The node has stopped in order. Its process ends when `done` is called. */
   closing?(instance: Instance, done: () => void): void
   ended(instance: Instance): void
+  /** By the name of their pod. */
+  readonly volumes?: ReadonlyMap<string, unknown>
 }
 
 export class Cluster {
@@ -116,7 +118,7 @@ export class Cluster {
     this.#options = options
     this.random = new SeededRandom(options.seed)
     this.network = new MemoryNetwork(this.clock, new SeededRandom(options.seed ^ 0x5eed), options.network)
-    this.platform = new Platform(options.nodes)
+    this.platform = new Platform(options.nodes, () => [...(this.watcher?.volumes?.keys() ?? [])])
     this.#probe()
   }
 

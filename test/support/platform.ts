@@ -27,6 +27,8 @@ interface Pod {
 
 export class Platform {
   replicas: number
+  /** Members may list the volume claims. They learn of a change with the next list of pods. */
+  allowsClaims = true
   /** Members may change the label that the client Services select. */
   allowsLabels = false
   /** There is also a Service of the primary. */
@@ -43,8 +45,10 @@ export class Platform {
   readonly #pods = new Map<string, Pod>()
   readonly #watchers = new Set<Watcher>()
   readonly #disconnected = new Set<HostClock>()
+  readonly #withVolume: () => readonly string[]
 
-  constructor(replicas: number) {
+  constructor(replicas: number, withVolume: () => readonly string[] = () => []) {
+    this.#withVolume = withVolume
     this.replicas = replicas
   }
 
@@ -210,6 +214,7 @@ export class Platform {
   #snapshot(): DiscoverySnapshot {
     return {
       isLoaded: true,
+      withVolume: this.allowsClaims ? this.#withVolume() : null,
       ...(this.#revision === undefined ? {} : { revision: this.#revision }),
       wanted: Array.from({ length: this.replicas }, (_, ordinal) => this.nameOf(ordinal)),
       candidates: [...this.#pods.values()].map(({ name, uid, address, stopping, isStopped, ...pod }) => ({

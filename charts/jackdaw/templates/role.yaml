@@ -12,6 +12,12 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [get, list, watch]
+  {{- if include "jackdaw.hasVolumes" . }}
+  # A store without data starts only if no absent pod has a volume.
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    verbs: [list, watch]
+  {{- end }}
   {{- if or .Values.service.removeDeadPods (include "jackdaw.hasPrimaryService" .) }}
   # For the labels that Services select. The list has every name that a pod of this release can have,
   # so that it also holds after `kubectl scale`.

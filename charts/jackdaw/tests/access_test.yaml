@@ -15,6 +15,14 @@ tests:
           value:
             - { apiGroups: [""], resources: [pods], verbs: [get, list, watch] }
             - { apiGroups: [apps], resources: [statefulsets], verbs: [get, list, watch] }
+  - it: can list the claims if the pods have volumes
+    template: templates/role.yaml
+    set:
+      profile: store
+    asserts:
+      - contains:
+          path: rules
+          content: { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list, watch] }
   - it: can patch only its own pods with service.removeDeadPods
     template: templates/role.yaml
     set:

@@ -48,6 +48,10 @@ export interface Members {
   fewestReplicas(): number
   /** Whether Kubernetes has removed the member in a scale-down. */
   isScaledDown(name: string): boolean
+  /** The members that have a volume. While they are unknown, a placeholder stands for them. */
+  withVolume(): readonly string[]
+  /** What an operator can do about a wait for the data of these members. */
+  adviceFor(awaited: readonly string[]): string
   /**
    * Whether this member will not return with its entries, and a pod that can take them may still
    * join: one that a scale-down leaves, or without volumes, a new one.

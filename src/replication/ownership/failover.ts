@@ -442,7 +442,7 @@ export class Failover {
     if (names.length > 0 && isNews && !this.#context.leaving())
       logger.warn(
         { slots: waitingSlots.size, members: names },
-        needingTakeover.size > 0 ? NEEDS_TAKEOVER : WAITS_FOR_COPY,
+        needingTakeover.size > 0 ? NEEDS_TAKEOVER : `${WAITS_FOR_COPY}: ${members.adviceFor(names)}`,
       )
     this.needingTakeover = needingTakeover
     this.awaited = names
@@ -467,6 +467,7 @@ export class Failover {
     return {
       absent: [...mayRun.keys(), ...(isLoaded ? [] : ['discovery'])].filter((name) => !hasAnswered(name)),
       running: members.unknownPods(),
+      withVolume: partition === 'refuse' ? members.withVolume().filter((name) => !hasAnswered(name)) : [],
       mayReturn: (name) => !hasAnswered(name) && (hasVolumes || mayRun.get(name) === true),
       hasVolumes,
       refuses: partition === 'refuse',
@@ -736,8 +737,7 @@ function isServed(slot: number, term: Term, { responses }: Round): boolean {
 
 const NOTHING_TO_LOSE: Verdict = { set: null, awaited: [], isWhole: true, needsTakeover: false }
 const BECAME_PRIMARY = 'became primary of slots that had none'
-const WAITS_FOR_COPY =
-  'slots wait for absent members that may have their entries: start them, or end the wait with CLUSTER FAILOVER TAKEOVER'
+const WAITS_FOR_COPY = 'slots wait for absent members that may have their entries'
 const NEEDS_TAKEOVER =
   'slots wait for a takeover, because the volumes of these members are new, old or have a gap: bring the volumes back, or accept the loss with CLUSTER FAILOVER TAKEOVER'
 const NO_MAJORITY =

@@ -34,6 +34,8 @@ export interface Attendance {
    * The absent members that Kubernetes reports as running. A static seed may never have started.
    */
   readonly running: readonly string[]
+  /** The members of a store that have a volume and have not answered, even if scaled down. */
+  readonly withVolume: readonly string[]
   /** Whether the member has not answered, and its memory or its volume may still have copies. */
   readonly mayReturn: (name: string) => boolean
   /** `partition=refuse`: the history with the higher term is the later one, whatever its time. */
@@ -68,8 +70,12 @@ export function judge(answers: readonly Answer[], attendance: Attendance): Verdi
     null,
   )
   // New volumes and new processes look like a new cluster, however many of them have answered.
-  if (set === null)
-    return { set, awaited: hasVolumes ? absent : refuses ? running : [], isWhole: false, needsTakeover: false }
+  if (set === null) {
+    // An empty store would later replace the data on the volumes of pods that were scaled down.
+    const unread = answers.some(({ copy }) => copy?.isComplete) ? [] : attendance.withVolume
+    const awaited = hasVolumes ? [...new Set([...absent, ...unread])] : refuses ? running : []
+    return { set, awaited, isWhole: false, needsTakeover: false }
+  }
 
   // The members of the set that have answered, and still have the copy that the set lists.
   const listedCopies = answers.filter(

@@ -23,7 +23,7 @@ interface Facts extends Partial<Attendance> {
 function attendance(facts: Facts): Attendance {
   const { absent = [] } = facts
   const store = { refuses: true, hasVolumes: true, syncsWrites: false }
-  return { absent, running: [], mayReturn: (name) => absent.includes(name), ...store, ...facts }
+  return { absent, running: [], withVolume: [], mayReturn: (name) => absent.includes(name), ...store, ...facts }
 }
 
 /** By default, a store with volumes whose members have all answered. Names have one letter. */

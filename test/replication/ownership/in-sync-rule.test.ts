@@ -25,6 +25,7 @@ function verdict(listed: string, answered: Answered): string {
   const { awaited, isWhole, needsTakeover } = judge(answers, {
     absent,
     running: [],
+    withVolume: [],
     mayReturn,
     refuses: true,
     hasVolumes: true,

@@ -331,6 +331,18 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'volumes.test.ts',
     test: 'members that stop one by one and start in the order jackdaw-0,jackdaw-1,jackdaw-2 lose nothing (serve)',
   },
+  'scaled-down-volumes-ignored': {
+    consequence: 'a store that shrinks onto a new volume starts empty, and later overwrites the other volumes',
+    rewrites: [{ file: 'replication/ownership/in-sync-rule.ts', find: '...absent, ...unread', replace: '...absent' }],
+    file: 'new-volume.test.ts',
+    test: 'a store that shrinks onto a new volume waits',
+  },
+  'unlisted-volumes-ignored': {
+    consequence: 'an empty store starts before it knows whether other volumes have its keys',
+    rewrites: [{ file: 'node/cluster-members.ts', find: '?? [UNLISTED_VOLUMES]', replace: '?? []' }],
+    file: 'new-volume.test.ts',
+    test: 'a store without data waits while it may not list the claims',
+  },
   'early-start-ignored': {
     consequence: 'volumes from before a scale-down undo the writes of the pod that went on alone',
     rewrites: [{ file: 'replication/ownership/in-sync-rule.ts', find: ' && rulesOutEarlyStart', replace: '' }],
