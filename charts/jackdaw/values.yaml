@@ -107,7 +107,7 @@ persistence:
   storageClass: ""
   # -- Volume access mode.
   accessMode: ReadWriteOnce
-  # -- When changes are synced to disk: `always`, `everysec` or `no`, like `appendfsync` in Redis. Unlike in Redis, `everysec` loses the last 20 to 40 ms if all running pods are killed together.
+  # -- When changes are synced to disk: `always`, `everysec` or `no`, like `appendfsync` in Redis.
   sync: everysec
   # -- What happens to the volumes when the release is uninstalled: `Retain` or `Delete`.
   whenDeleted: Retain

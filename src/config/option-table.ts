@@ -479,7 +479,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   persistSync: {
     type: { kind: 'choice', values: ['always', 'everysec', 'no'] },
     fallback: 'everysec',
-    doc: 'When changes are synced to disk, like `appendfsync` in Redis. `everysec` can lose the last 2 s in a power cut and, unlike in Redis, the last 20 to 40 ms if the process is killed. With `always`, an acknowledged write is on disk.',
+    doc: 'When changes are synced to disk, like `appendfsync` in Redis. `everysec` can lose the last 2 s in a power cut. With `always`, an acknowledged write is on disk.',
   },
   maxKeyBytes: {
     type: { kind: 'integer', unit: 'bytes', min: 1, max: 65_535 },

@@ -6,6 +6,7 @@
 import type { Delta } from './delta.ts'
 import type { Entry } from './entry.ts'
 import type { InvalidationRule } from './invalidation-rule.ts'
+import type { Outlet } from './reply-gate.ts'
 import type { SlotSet } from './slot-set.ts'
 import type { TagRule } from './tags.ts'
 
@@ -64,6 +65,8 @@ export interface StoreLog {
   dropped(entry: Entry): void
   /** Whether the response to every write must wait until the write is on disk (`whenSynced`). */
   readonly syncsWrites: boolean
+  /** Never behind if `syncsWrites` is set, because responses then wait for the sync instead. */
+  readonly outlet: Outlet
   /** The number of changes that the store has reported to the log so far. */
   readonly changes: number
   /**

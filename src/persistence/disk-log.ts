@@ -1,7 +1,8 @@
 /**
  * Disk log: writes the changes of the store to disk, so that they survive a restart.
  *
- * Changes are collected and written in batches, in the background. `everysec` syncs the file once a
+ * Changes are collected and written in batches, in the background. The responses to writes wait
+ * until the kernel has their batch (`model/reply-gate.ts`). `everysec` syncs the file once a
  * second, as Redis does, so a power cut loses about the last second. With `always`, each batch is
  * synced, and the responses to its writes wait for that. `whenSynced` starts a sync in every mode.
  * A batch never ends within an atomic unit, and recovery reads whole batches.
@@ -35,6 +36,7 @@ import type { Delta } from '../model/delta.ts'
 import { MIN_DELTA_BYTES } from '../model/delta.ts'
 import type { Entry } from '../model/entry.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
+import { Outlet } from '../model/reply-gate.ts'
 import { SLOT_COUNT, slotOf } from '../model/slot.ts'
 import { SlotSet } from '../model/slot-set.ts'
 import type { StoreLog, VolumeStats } from '../model/store-log.ts'
@@ -50,9 +52,11 @@ export type SyncMode = 'always' | 'everysec' | 'no'
 
 /**
  * A batch of changes that has not reached its full size (`BATCH_BYTES`) is written to disk after
- * this time.
+ * this time, unless a response waits for it.
  */
 const WRITE_MS = 20
+/** A write to the file that takes longer counts as a stall (`model/reply-gate.ts`). */
+const WRITE_GRACE_MS = 20
 const SYNC_MS = 1000
 /**
  * The limit for changes that wait to be written. Above it, the log drops them and starts over with
@@ -137,6 +141,8 @@ export class DiskLog implements StoreLog {
   featureLevel: number
   changes = 0
   readonly held = new SlotSet()
+  /** Its positions are values of `changes`. */
+  readonly outlet: Outlet = new Outlet(WRITE_GRACE_MS, () => this.#proceed())
   readonly #parts: DiskLogParts
   readonly #folder: LogFolder
   readonly #backlog = new Backlog()
@@ -526,6 +532,7 @@ export class DiskLog implements StoreLog {
 
   #changed(): void {
     this.changes++
+    if (!this.syncsWrites) this.outlet.written = this.changes
     if (!this.#collects) this.#noteGap()
     this.#collected()
   }
@@ -580,7 +587,8 @@ export class DiskLog implements StoreLog {
 
   #stepEnded(): void {
     this.#isBusy = false
-    const isUrgent = this.#waiters.size > 0 || this.#closing !== null || this.#rewrite === 'due' || this.#next !== null
+    const isAwaited = this.#waiters.size > 0 || this.outlet.isAwaited
+    const isUrgent = isAwaited || this.#closing !== null || this.#rewrite === 'due' || this.#next !== null
     if (isUrgent || this.#allSynced !== null || this.#batch.bytes >= BATCH_BYTES) this.#proceed()
     else if (this.#isWriteDue) this.#writeSoon()
   }
@@ -604,14 +612,17 @@ export class DiskLog implements StoreLog {
     if (this.#spare.bytes === 0) this.#endBatch()
     const batch = this.#spare
     const bytes = BATCH_HEADER_BYTES + batch.bytes
+    const { clock } = this.#parts
+    const [changes, beganMs] = [this.#spareChanges, clock.now()]
     this.#isWriting = true
     const written: DiskDone = (error) => {
       this.#isWriting = false
       if (file !== this.#file || error === null) this.#dropSpare()
       if (file === this.#file) {
-        if (error === null) this.#written(bytes, this.#spareChanges)
+        if (error === null) this.#written(bytes, changes)
         else this.#writeFailed(error)
       }
+      if (file === this.#file && error === null) this.outlet.passed(changes, clock.now() - beganMs < WRITE_GRACE_MS)
       ended?.()
       const isAwaited = this.syncsWrites || this.#waiters.size > 0
       if (file === this.#file && isAwaited) this.#sync(file, () => this.#stepEnded())
@@ -815,6 +826,7 @@ export class DiskLog implements StoreLog {
     if (!this.#isStuck || !this.#needsRetry)
       this.#retryLater(error, 'changes are not written to disk: keeping them, and trying again')
     this.#isStuck = true
+    this.outlet.giveUp()
     this.#updateMarker()
     this.#failWaiters()
     if (this.#file !== null && this.#hasUnsyncedBytes) this.#sync(this.#file)
@@ -835,6 +847,7 @@ export class DiskLog implements StoreLog {
     this.#file?.close()
     this.#file = null
     this.#collects = false
+    this.outlet.giveUp()
     this.#isStuck = false
     this.#kept = null
     this.#backlog.settle(this.#backlog.writtenBytes)
@@ -926,6 +939,7 @@ export class DiskLog implements StoreLog {
   #end(isComplete: boolean): void {
     this.#isClosed = true
     this.#collects = false
+    this.outlet.giveUp()
     this.#timer?.cancel()
     this.#snapshot?.cancel()
     if (this.#next !== 'creating') this.#next?.close()

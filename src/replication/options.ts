@@ -105,9 +105,14 @@ export const CONGESTED_BYTES = 4 * 1024 * 1024
 export const FLUSH_BYTES = 64 * 1024
 /**
  * A busy stream collects writes for this time before it sends a message, unless a client waits for
- * one of them. Higher: fewer messages, and a crash loses more writes.
+ * one of them. Higher: fewer messages.
  */
 export const COLLECT_MS = 5
+/**
+ * A stream whose socket takes nothing for this time has stalled (`model/reply-gate.ts`). Higher: a
+ * slow replica can slow down its primary.
+ */
+export const STREAM_GRACE_MS = 2
 /**
  * A replica delays an acknowledgement for up to this time, unless a client waits for it. Higher:
  * fewer messages, and a larger backlog.

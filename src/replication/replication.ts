@@ -16,6 +16,7 @@ import type { CacheError } from '../model/errors.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import type { ChangeListener } from '../model/key-event.ts'
 import type { KeySampler } from '../model/key-sampler.ts'
+import { ReplyGate } from '../model/reply-gate.ts'
 import type { SlotSet } from '../model/slot-set.ts'
 import { ClusterView, type Term } from '../placement/index.ts'
 import type { ApplyOutcome } from '../store/index.ts'
@@ -59,6 +60,7 @@ export class Replication {
   readonly writes: KeySampler
   /** A read-only view of replication, for reports about the cluster. */
   readonly replicationInfo: ReplicationInfo
+  readonly replyGate: ReplyGate
   readonly #context: Context
   readonly #table: SlotTable
   readonly #changes: ChangeStream
@@ -183,6 +185,7 @@ export class Replication {
     })
     this.#streams = streams
     this.#replicas = replicas
+    this.replyGate = new ReplyGate(options.clock, options.store, () => replicas.outlets)
     this.#ackWaiters = ackWaiters
     this.#transfer = transfer
     this.#routingTables = routingTables

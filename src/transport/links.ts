@@ -42,9 +42,9 @@ export interface Link {
    * Queues a message for sending. `headroom` is the number of unused bytes before the message in
    * its underlying buffer. If the transport's header fits into these bytes, the message is sent
    * without being copied. The caller must then leave the buffer unchanged until the peer has
-   * acknowledged the message.
+   * acknowledged the message. For `sent`, see `MessageStream.send`.
    */
-  send(message: Buffer, headroom?: number): void
+  send(message: Buffer, headroom?: number, sent?: () => void): void
   readonly queuedBytes: number
   /**
    * Closes the stream, and calls the handler `closed` in a later turn. An outgoing link is then
@@ -306,7 +306,7 @@ function linkOver(stream: MessageStream, peer: PeerIdentity, channel: Channel, g
   return {
     peer,
     channel,
-    send: (message, headroom) => stream.send(message, headroom),
+    send: (message, headroom, sent) => stream.send(message, headroom, sent),
     get queuedBytes() {
       return stream.queuedBytes
     },

@@ -67,9 +67,10 @@ export interface MessageStream {
    * stream has ended, the message is dropped. The message is copied before this function returns,
    * unless `headroom` is given. `headroom` is the number of unused bytes before the message in its
    * underlying buffer. With it, the buffer must not change until the receiver has acknowledged the
-   * message or the stream has ended.
+   * message or the stream has ended. `sent` is called in a later turn, when the kernel has the
+   * message. If the stream breaks first, `sent` may or may not be called.
    */
-  send(message: Buffer, headroom?: number): void
+  send(message: Buffer, headroom?: number, sent?: () => void): void
   /** Bytes that were queued and not sent yet. */
   readonly queuedBytes: number
   /**

@@ -284,8 +284,10 @@ try {
   })
 
   for (const name of NAMES.slice(1)) {
-    await test(`with ack=replica, a crash of ${name} is linearizable`, () =>
-      linearizable('replica', 'jackdaw_slots_deposed_total', (recording) => crash(name, recording)))
+    for (const ack of ['local', 'replica'] as const) {
+      await test(`with ack=${ack}, a kill of ${name} is linearizable`, () =>
+        linearizable(ack, 'jackdaw_slots_deposed_total', (recording) => crash(name, recording)))
+    }
   }
 
   const noNetwork = whyNoNetwork()

@@ -84,6 +84,8 @@ export interface Instance {
   readonly partition: NodeOptions['partition']
   /** Whether its listeners are open. */
   accepting: boolean
+  /** Set if the process has ended together with its kernel. */
+  hasLostNode?: boolean
 }
 
 /** Learns of every process before it runs, and after it has ended. */
@@ -239,9 +241,12 @@ export class Cluster {
   kill(name: string, silent: boolean = false): void {
     const instance = this.instance(name)
     this.instances.delete(name)
-    instance.node.close()
+    // Only a lost node drops its messages in flight, which closing a stream does.
+    if (silent) instance.node.close()
     this.network.kill(instance.host, silent)
+    instance.node.close()
     if (silent) this.#lostMs.set(name, this.clock.now())
+    instance.hasLostNode = silent
     this.watcher?.ended(instance)
     this.#stopped(instance)
   }

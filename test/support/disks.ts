@@ -16,6 +16,8 @@ export class Disks {
   readonly volumes = new Map<string, FakeDisk>()
   /** By member that runs. */
   readonly logs = new Map<string, DiskLog>()
+  /** Whether the end of a process is a power cut. Otherwise its kernel keeps what it has got. */
+  cutsPower = true
   readonly #random: SeededRandom
   readonly #sync: SyncMode
 
@@ -59,7 +61,8 @@ export class Disks {
   }
 
   ended({ name, clock }: Instance): void {
-    this.volumes.set(name, (this.volumes.get(name) as FakeDisk).afterPowerCut(clock, this.#random))
+    const disk = this.volumes.get(name) as FakeDisk
+    this.volumes.set(name, this.cutsPower ? disk.afterPowerCut(clock, this.#random) : new FakeDisk(clock, disk.files))
     this.logs.delete(name)
   }
 }

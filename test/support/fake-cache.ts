@@ -31,6 +31,8 @@ import { MAX_FIRST_PART_BYTES } from '../../src/cache/options.ts'
 import { compareBytes, endsWith, NO_BYTES, startsWith } from '../../src/lib/bytes.ts'
 import { Entry, ValueKind } from '../../src/model/entry.ts'
 import { CacheError, type Done } from '../../src/model/errors.ts'
+import { ReplyGate } from '../../src/model/reply-gate.ts'
+import { FakeClock } from './fake-clock.ts'
 import { FakeTopology } from './fake-topology.ts'
 
 interface Held {
@@ -60,6 +62,7 @@ export class FakeCache implements Cache {
   readonly cluster: Cluster = {
     alone: true,
     others: [],
+    replyGate: new ReplyGate(new FakeClock(), { log: null }),
     sync: (done) => done(null),
     cachedNowMs: 0,
     ask: (_members, _call, _question, done) => done(null, []),

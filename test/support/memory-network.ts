@@ -133,7 +133,8 @@ export class MemoryNetwork {
 
   /**
    * The process of the host has ended. Its streams break at the other ends immediately (the kernel
-   * resets them, and refuses new ones) or, with `silent`, as after a power failure.
+   * resets them behind their data, and refuses new ones) or, with `silent`, as after a power
+   * failure.
    */
   kill(name: string, silent: boolean = false): void {
     const host = this.#hosts.get(name)
@@ -143,7 +144,9 @@ export class MemoryNetwork {
     if (!silent) this.#closed.add(name)
     for (const wire of [...this.#streams]) {
       if (wire.touches(host))
-        this.#clock.after(silent ? STREAM_BREAKS_AFTER_MS : this.delay(), () => wire.break('reset'))
+        this.#clock.after(silent ? STREAM_BREAKS_AFTER_MS : Math.max(this.delay(), wire.inFlightMs), () =>
+          wire.break('reset'),
+        )
     }
   }
 
@@ -347,6 +350,11 @@ class Wire {
     return [...this.#stalled.out, ...this.#stalled.back].reduce((sum, message) => sum + message.length, 0)
   }
 
+  /** The time until the last message that was sent has arrived. */
+  get inFlightMs(): number {
+    return Math.max(this.#arrival.out, this.#arrival.back) - this.#clock.now()
+  }
+
   pairs(): string[] {
     if (this.#acceptor === null) return []
     return [`${this.#dialler.name}>${this.#acceptor.name}`, `${this.#acceptor.name}>${this.#dialler.name}`]
@@ -376,9 +384,11 @@ class Wire {
 
   #end(direction: 'out' | 'back'): MessageStream {
     const stalled = this.#stalled[direction]
+    const sender = (): MemoryHost | null => (direction === 'out' ? this.#dialler : this.#acceptor)
     return {
-      send: (message) => {
-        if (this.ended) return
+      send: (message, _headroom, sent) => {
+        if (this.ended || sender()?.clock.dead) return
+        if (sent !== undefined) sender()?.clock.soon(sent)
         if (this.#acceptor === null) this.#early.push(Buffer.from(message))
         else this.#send(direction, Buffer.from(message))
       },
@@ -386,7 +396,7 @@ class Wire {
         return stalled.reduce((sum, message) => sum + message.length, 0)
       },
       close: () => {
-        if (this.ended) return
+        if (this.ended || sender()?.clock.dead) return
         this.#finish()
         const other = direction === 'out' ? this.#acceptor : this.#dialler
         const handlers = direction === 'out' ? this.#acceptorHandlers : this.#diallerHandlers

@@ -1,4 +1,5 @@
 /** A connection of a Redis client without a socket, so that it runs on virtual time. */
+
 import { Arguments, argumentsOf } from '../../src/commands/arguments.ts'
 import type { CommandContext } from '../../src/commands/command-context.ts'
 import { Dispatcher } from '../../src/commands/execute/dispatcher.ts'
@@ -9,6 +10,7 @@ import { Session } from '../../src/commands/session/session.ts'
 import type { ClientAccount } from '../../src/connections/client-memory.ts'
 import type { Room } from '../../src/connections/room-queue.ts'
 import { coalesced } from '../../src/lib/clock.ts'
+import { HeldReplies } from '../../src/protocols/resp/held-replies.ts'
 import type { WorkTicket } from '../../src/requests/work-limit.ts'
 import { clientMemory, NO_FLOW } from './client-memory.ts'
 import { endOfReply } from './raw-resp.ts'
@@ -32,6 +34,7 @@ export class SimulatedConnection implements Output {
   readonly #writer = new ReplyWriter({ take: (bytes, end) => this.#take(bytes, end) }, 4096)
   readonly #flushSoon: () => void
   readonly #proceedLater: () => void
+  readonly #held: HeldReplies
   #received = Buffer.alloc(0)
 
   constructor(context: CommandContext, memory = clientMemory({}, context.server.clock)) {
@@ -52,7 +55,11 @@ export class SimulatedConnection implements Output {
     this.session = new Session({ id: 1, address: '', localAddress: '', local: true, server, control, cache })
     this.proceed = coalesced(server.clock, 'soon', () => this.#execute())
     this.#proceedLater = coalesced(server.clock, 1, () => this.#execute())
-    this.#flushSoon = coalesced(server.clock, 'soon', () => this.#writer.flush())
+    this.#flushSoon = coalesced(server.clock, 'soon', () => {
+      this.#writer.flush()
+      if (this.#dispatcher.idle) this.session.hasWritten = false
+    })
+    this.#held = new HeldReplies(cache.cluster.replyGate, (bytes, end) => this.#receive(bytes, end))
     this.#dispatcher = new Dispatcher(this.session, this, context)
   }
 
@@ -97,6 +104,12 @@ export class SimulatedConnection implements Output {
   }
 
   #take(bytes: Buffer, end: number): boolean {
+    if (this.#held.holds(this.session.hasWritten)) this.#held.add(Buffer.from(bytes.subarray(0, end)), end)
+    else this.#receive(bytes, end)
+    return true
+  }
+
+  #receive(bytes: Buffer, end: number): void {
     this.#received = Buffer.concat([this.#received, bytes.subarray(0, end)])
     while (this.#received.length > 0) {
       const length = endOfReply(this.#received, 0)
@@ -105,6 +118,5 @@ export class SimulatedConnection implements Output {
       this.#received = this.#received.subarray(length)
       this.onReply()
     }
-    return true
   }
 }

@@ -104,7 +104,8 @@ export class AtomicRequests {
     calls.handle(CallKind.FUNCTION, (from, body, respond) => {
       if (respond === null) return
       const call = decodeFunction(body)
-      router.serve(this.peerRequest(from.name, call, new Timing(clock).start(), respond), call.timeoutMs)
+      const send = call.isReadOnly ? respond : context.ownership.replyGate.holding(respond)
+      router.serve(this.peerRequest(from.name, call, new Timing(clock).start(), send), call.timeoutMs)
     })
   }
 

@@ -8,6 +8,7 @@ import { Entry } from '../../model/entry.ts'
 import { CacheError, type Done, mapDone } from '../../model/errors.ts'
 import type { InvalidationRule } from '../../model/invalidation-rule.ts'
 import type { ChangeListener } from '../../model/key-event.ts'
+import type { ReplyGate } from '../../model/reply-gate.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { DATABASES } from '../../model/stored-key.ts'
 import { hashTags, MAX_TAGS, type TagRule } from '../../model/tags.ts'
@@ -49,6 +50,7 @@ interface CountQuery {
 type Sizes = readonly DatabaseSize[]
 
 export class ClusterCommands implements Cluster {
+  readonly replyGate: ReplyGate
   readonly #context: Context
   readonly #fanOut: FanOut
   readonly #messages: MessageWait
@@ -69,6 +71,7 @@ export class ClusterCommands implements Cluster {
   constructor(context: Context, fanOut: FanOut, messages: MessageWait, gate: WriteGate) {
     const { ownership } = context
     const calls = new MemberCalls(context.calls)
+    this.replyGate = ownership.replyGate
     this.#context = context
     this.#fanOut = fanOut
     this.#messages = messages
@@ -94,14 +97,21 @@ export class ClusterCommands implements Cluster {
   #handleChange<Request>(call: Call<Request, void>, change: (request: Request) => void): void {
     this.#calls.handle(call, (request, respond) => {
       change(request)
-      this.#disk.join(ASK_MS, (error) => {
+      this.#sync(ASK_MS, (error) => {
         if (error === null) respond()
-      })(null)
+      })
     })
   }
 
   sync(done: (error: CacheError | null) => void): void {
-    this.#disk.join(this.#context.forwardTimeoutMs * CONFIRM_SHARE, done)(null)
+    this.#sync(this.#context.forwardTimeoutMs * CONFIRM_SHARE, done)
+  }
+
+  #sync(timeoutMs: number, done: (error: CacheError | null) => void): void {
+    const synced = this.#disk.join(timeoutMs, done)
+    // A script cannot wait. Its own reply passes the gate.
+    if (this.#context.store.unit.isOpen) synced(null)
+    else this.replyGate.after(() => synced(null))
   }
 
   /**

@@ -297,6 +297,9 @@ export class Dispatcher {
     const reply = this.#output.reply()
     batch.maxStaleMs = this.#session.readStaleMs
     batch.readsOnly = this.#session.ack !== AckMode.Local
+    // A full reply buffer is sent during the batch, so its writes are announced first.
+    for (let i = 0; i < batch.count && !this.#session.hasWritten; i++)
+      this.#session.hasWritten = batch.commandOf(i).writes
     const executed = this.#cache.executeBatch(batch, reply, (i, outcome) => {
       const command = batch.commandOf(i)
       const { action } = command

@@ -368,6 +368,8 @@ export class Session implements Requester, ErrorCounter {
    * written since then.
    */
   unconfirmedSince: number | null = null
+  /** Whether the unsent replies may acknowledge a write. The sender of the replies resets it. */
+  hasWritten = false
   /**
    * Lets a client repeat a WAIT for the same writes. If no replica confirmed the writes during the
    * last WAIT, this field has the cluster time of the first of them. The client's next write resets
@@ -511,6 +513,7 @@ export class Session implements Requester, ErrorCounter {
    * which writes to confirm. Call this before each write starts.
    */
   writes(cache: Pick<Cache, 'cluster'>): void {
+    this.hasWritten = true
     if (this.unconfirmedSince !== null) return
     this.unconfirmedSince = cache.cluster.cachedNowMs
     this.askedSince = null

@@ -1,6 +1,7 @@
 /**
  * Connection: one client's socket. The parser turns input into commands, the dispatcher executes
- * them, and all replies of one event-loop turn leave in one write.
+ * them, and all replies of one event-loop turn leave in one write. Replies to writes first wait at
+ * the reply gate (`held-replies.ts`).
  *
  * If a client does not read its replies, the execution of its requests stops, and further input
  * waits unparsed (`SocketFlow`): a client may write a whole pipeline before it reads. Input and
@@ -8,6 +9,7 @@
  * The connection is also closed if a command does not arrive completely in time, or if the client
  * is idle for too long (`check`).
  */
+
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { isSameMachine } from '../../access/index.ts'
@@ -32,6 +34,7 @@ import { buffers } from '../../lib/buffer-pool.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { ABANDONED, type WorkTicket } from '../../requests/work-limit.ts'
+import { HeldReplies } from './held-replies.ts'
 import { movingAddressFor } from './moving-address.ts'
 import type { ParsedBatch } from './parsed-batch.ts'
 import { type BufferUser, type ReplyBufferPool, SLAB_BYTES } from './reply-buffer-pool.ts'
@@ -110,6 +113,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   readonly #dispatcher: Dispatcher
   /** The reply buffer. It is borrowed from the pool while there is something to write. */
   #writer: ReplyWriter | null = null
+  readonly #held: HeldReplies
   #state: State = 'open'
   #working = false
   #scheduled = false
@@ -162,6 +166,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#socket = socket
     this.#encrypted = socket instanceof TLSSocket
     this.#context = context
+    this.#held = new HeldReplies(context.cache.cluster.replyGate, (buffer, end) => this.#sendHeld(buffer, end))
     this.source = new Parser(context.parserLimits)
     this.session = new Session({
       id,
@@ -206,7 +211,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   get outputBytes(): number {
-    return this.#socket.writableLength + (this.#writer?.length ?? 0)
+    return this.#socket.writableLength + this.#held.bytes + (this.#writer?.length ?? 0)
   }
 
   get inputBytes(): number {
@@ -323,7 +328,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#state = 'closed'
     this.session.gone = true
     this.#dispatcher.close()
-    this.#socket.destroy()
+    this.#held.after(() => this.#socket.destroy())
     this.#schedule()
   }
 
@@ -467,6 +472,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#writer = null
     writer.flush()
     this.#context.writers.giveBack(writer)
+    if (this.#dispatcher.idle) this.session.hasWritten = false
     if (!this.#isAnswered) return
     this.#isAnswered = false
     this.#resetWhenIdle()
@@ -479,15 +485,34 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     if (this.#state === 'closed' || socket.destroyed) return true
     this.#context.counters.bytesOut += end
     this.#takenBytes += end
-    const isFree = end > SLAB_BYTES ? this.#writePooled(buffer, end) : this.#write(buffer, end)
+    let isFree = end <= SLAB_BYTES
+    if (!this.#held.holds(this.session.hasWritten))
+      isFree = end > SLAB_BYTES ? this.#writePooled(buffer, end) : this.#write(buffer, end)
+    else this.#held.add(isFree ? Buffer.from(buffer.subarray(0, end)) : buffer, end)
+    this.#noteUnsent()
+    return isFree
+  }
+
+  #sendHeld(buffer: Buffer, end: number): void {
+    if (this.#socket.destroyed) return
+    if (end <= SLAB_BYTES) this.#socket.write(buffer)
+    else if (this.#writePooled(buffer, end)) buffers.release(buffer)
+    if (this.#throttled && !this.#isOutputFull) this.#onDrain()
+    else this.#noteUnsent()
+  }
+
+  get #isOutputFull(): boolean {
+    return this.#socket.writableNeedDrain || this.#held.bytes >= SLAB_BYTES
+  }
+
+  #noteUnsent(): void {
     if (this.#unsentBytes > 0) {
-      if (socket.writableNeedDrain) this.#throttled = true
+      if (this.#isOutputFull) this.#throttled = true
       // Report the unsent bytes immediately. One Pub/Sub message can be written to many subscribers
       // within one event-loop turn, so a later report could come after the memory limit has been
       // exceeded.
       this.#reportMemory()
     } else this.#pushedBytes = 0
-    return isFree
   }
 
   /** Writes to the socket. Returns whether the buffer may be overwritten at once. */
@@ -618,11 +643,12 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   /**
    * The bytes of output that the client has not read yet. Over TLS, an amount below the socket's
    * high-water mark counts as 0. TLS completes even short writes only in a later event-loop turn,
-   * and no 'drain' event would signal their completion.
+   * and no 'drain' event would signal their completion. Likewise, a few held replies count as 0.
    */
   get #unsentBytes(): number {
     const { writableLength, writableNeedDrain } = this.#socket
-    return this.#encrypted && !writableNeedDrain ? 0 : writableLength
+    const heldBytes = this.#held.bytes < SLAB_BYTES ? 0 : this.#held.bytes
+    return heldBytes + (this.#encrypted && !writableNeedDrain ? 0 : writableLength)
   }
 
   #reportMemory(): void {
@@ -746,7 +772,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const bytes = this.#writer?.length ?? 0
     if (this.ended || bytes === 0 || bytes > SLAB_BYTES) this.sendReplies()
     else this.#context.writers.sendLater(this)
-    if (this.#state === 'ended' && this.#dispatcher.idle && !this.#socket.writableEnded) this.#socket.end()
+    if (this.#state === 'ended' && this.#dispatcher.idle && !this.#socket.writableEnded)
+      this.#held.after(() => this.#socket.end())
   }
 
   /**

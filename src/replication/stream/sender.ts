@@ -3,7 +3,8 @@
  *
  * Each write becomes a frame. The frames of one turn of the event loop, up to 64 KiB, form a
  * message with a sequence number. Sending a message costs as much CPU time as dozens of writes, so
- * a busy stream collects frames for `COLLECT_MS`, unless a caller waits for an acknowledgement.
+ * a busy stream collects frames for `COLLECT_MS`, unless a reply waits for them: at the reply
+ * gate, or for an acknowledgement.
  *
  * Messages are kept until they are acknowledged, so a stream continues after a short interruption.
  * If the backlog exceeds its limit, it is dropped, a new epoch begins, and the copies are compared
@@ -21,6 +22,7 @@ import { MessagePool } from '../../lib/message-pool.ts'
 import type { AtomicUnit } from '../../model/atomic-unit.ts'
 import type { Entry } from '../../model/entry.ts'
 import type { HybridClock } from '../../model/hybrid-clock.ts'
+import { Outlet } from '../../model/reply-gate.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { filterRanges, forEachRange, type RangeEnd, sameNumberUntil } from '../../model/slot-ranges.ts'
 import { SlotSet } from '../../model/slot-set.ts'
@@ -37,6 +39,7 @@ import {
   SETTLE_MS,
   SILENT_MS,
   SNAPSHOT_RETRY_MS,
+  STREAM_GRACE_MS,
   STREAM_WINDOW_BYTES,
 } from '../options.ts'
 import { decodeAck, FrameWriter, heartbeat, type Progress, type ReplicaStatus } from './frames.ts'
@@ -113,6 +116,8 @@ interface Waiting {
   /** When the first frame of the message was written, in monotonic ms. */
   readonly sinceMs: number
   readonly growth: Growth
+  /** The position of the outlet at the end of the message. */
+  readonly position: number
 }
 
 export interface SenderEvents {
@@ -184,6 +189,10 @@ export class ReplicationSender {
    */
   readonly #sentWhole = new Set<string>()
   readonly largeValues = new LargeValues()
+  /** Late while the stream is not open, and after a stall until all finished messages are sent. */
+  readonly outlet: Outlet = new Outlet(STREAM_GRACE_MS, () => this.flush())
+  /** The position of the outlet at the end of the last finished message. */
+  #finishedPosition = 0
   /**
    * The slots of which this member has just stopped being primary. Some writes to these slots may
    * still be waiting for the replica's acknowledgement, and must be failed.
@@ -262,6 +271,7 @@ export class ReplicationSender {
     this.#hybrid = hybrid
     this.#unit = unit
     this.#events = events
+    this.outlet.giveUp()
     this.#flushAtEndOfTurn = coalesced(clock, 'soon', () => this.flush())
     this.#flushLater = coalesced(clock, COLLECT_MS, () => this.flush())
     this.#askForAck = coalesced(clock, 'soon', () => {
@@ -572,6 +582,7 @@ export class ReplicationSender {
     if (this.#closed) return
     if (this.#unit.isOpen) this.#joinUnit()
     put(this.#frames)
+    this.outlet.written++
     this.#flushSoon()
   }
 
@@ -583,6 +594,7 @@ export class ReplicationSender {
     if (this.#closed) return
     if (this.#unit.isOpen) this.#joinUnit()
     this.#frames.entry(entry)
+    this.outlet.written++
     this.#flushSoon()
   }
 
@@ -659,7 +671,8 @@ export class ReplicationSender {
     const message = this.#frames.finish(this.#epoch, sequence, stamp, this.#progress(), this.#pool)
     this.#finishedMs = this.#clock.now()
     const sinceMs = this.#collectingSinceMs ?? this.#finishedMs
-    this.#waiting.push({ sequence, message, sinceMs, growth: this.memory.growth })
+    this.#finishedPosition = this.outlet.written
+    this.#waiting.push({ sequence, message, sinceMs, growth: this.memory.growth, position: this.#finishedPosition })
     this.#collectingSinceMs = null
     this.#waitingBytes += message.length
     if (this.#waitingBytes > MAX_BACKLOG_BYTES) this.#dropBacklog()
@@ -696,6 +709,7 @@ export class ReplicationSender {
     this.#pool.detach()
     this.#link = link
     this.#resumed = false
+    this.outlet.giveUp()
   }
 
   linkClosed(link: PeerLink): void {
@@ -703,6 +717,7 @@ export class ReplicationSender {
     this.#pool.detach()
     this.#link = null
     this.#resumed = false
+    this.outlet.giveUp()
   }
 
   received(message: Buffer): void {
@@ -716,6 +731,7 @@ export class ReplicationSender {
       this.#resumed = true
       this.#sentSequence = Math.max(sequence, this.#ackedSequence)
       this.#inFlightBytes = 0
+      if (this.#sentSequence >= this.lastSequence) this.outlet.passed(this.#finishedPosition, true)
     }
     this.#rejectLost()
     // The replica's report about its slots is processed before any waiting writes are confirmed.
@@ -753,6 +769,7 @@ export class ReplicationSender {
     this.#waiting.length = 0
     this.#waitingBytes = 0
     this.#link = null
+    this.outlet.giveUp()
     this.#reject('gone')
   }
 
@@ -824,12 +841,15 @@ export class ReplicationSender {
   }
 
   #pump(): void {
-    if (this.#link === null || !this.#resumed) return
+    const link = this.#link
+    if (link === null || !this.#resumed) return
     const first = this.#waiting[0]?.sequence ?? 0
     for (let i = Math.max(0, this.#sentSequence - first + 1); i < this.#waiting.length; i++) {
       if (this.#inFlightBytes >= STREAM_WINDOW_BYTES) return
-      const { sequence, message } = this.#waiting[i] as Waiting
-      this.#link.send(message, MESSAGE_HEADROOM)
+      const { sequence, message, position } = this.#waiting[i] as Waiting
+      link.send(message, MESSAGE_HEADROOM, () => {
+        if (link === this.#link) this.outlet.passed(position, position === this.#finishedPosition)
+      })
       this.#sentSequence = sequence
       this.#inFlightBytes += message.length
     }
@@ -862,6 +882,8 @@ export class ReplicationSender {
     this.#waitingBytes = 0
     this.#inFlightBytes = 0
     this.#frames.reset()
+    this.#finishedPosition = this.outlet.written
+    this.outlet.giveUp()
     this.memory.acknowledged(this.memory.growth)
     this.setStates(this.slots.copy(), ReplicaState.NotReplicated)
     this.#events.reset(this)

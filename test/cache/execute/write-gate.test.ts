@@ -1,4 +1,5 @@
 /** Every way in which a write reaches its primary, with every delay of the write gate. */
+import { Outlet } from '../../../src/model/reply-gate.ts'
 import '../../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -42,7 +43,10 @@ class Scene extends CacheCluster {
     const { primary } = this
     this.owners.fill('b')
     this.settle()
-    primary.store.log = Object.assign(this.log, { applied() {} }) as unknown as StoreLog
+    primary.store.log = Object.assign(this.log, {
+      applied() {},
+      outlet: new Outlet(0, () => {}),
+    }) as unknown as StoreLog
     primary.canAcknowledge = () => true
     primary.waitForAck = (_slot, _all, _timeoutMs, done) => done(true)
     for (const cache of this.caches.values())

@@ -2,12 +2,14 @@
  * Sender and receiver of a session, over a link that the test delays, breaks and restores: order,
  * resumption, epochs, flow control and sync status.
  */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, MalformedError } from '../../../src/lib/bytes.ts'
 import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import { AtomicUnit } from '../../../src/model/atomic-unit.ts'
 import { HybridClock } from '../../../src/model/hybrid-clock.ts'
+import { ReplyGate } from '../../../src/model/reply-gate.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { compareStamps } from '../../../src/model/version.ts'
 import {
@@ -779,6 +781,47 @@ test('a replica that follows another primary confirms no write of the slot, star
   assert.equal(arrivals, ['6 void', '5 void'])
   assert.is(session.sender.state(5), ReplicaState.NotReplicated)
   assert.is(session.otherPrimaryReports, 1)
+})
+
+/** Writes, and returns the virtual time for which the reply waits at the reply gate. */
+function replyWaitMs(session: Session): number {
+  const gate = new ReplyGate(session.clock, { log: null }, () => [session.sender.outlet])
+  const beganMs = session.clock.now()
+  let sentMs = Number.NaN
+  session.write('key')
+  gate.after(() => (sentMs = session.clock.now()))
+  while (Number.isNaN(sentMs)) session.clock.advance(1)
+  return sentMs - beganMs
+}
+
+test('a reply makes a busy stream send at once, and waits for no acknowledgement', () => {
+  const session = connected()
+  session.back?.hold()
+  assert.equal([replyWaitMs(session), replyWaitMs(session)], [0, 0])
+  session.clock.advance(DELAY_MS)
+  assert.equal(session.keys, ['key', 'key'])
+})
+
+test('a frozen replica pauses replies once, and holds them again when its stream has drained', () => {
+  const session = connected()
+  for (let freeze = 0; freeze < 2; freeze++) {
+    session.out?.hold()
+    const pauseMs = replyWaitMs(session)
+    assert.ok(pauseMs > 100 && pauseMs <= 250, `${pauseMs} ms`)
+    session.clock.advance(5000)
+    assert.is(replyWaitMs(session), 0)
+    session.out?.release()
+    session.clock.advance(ACKNOWLEDGED_MS)
+  }
+})
+
+test('a stream holds no reply while it has no connection, and holds them again afterwards', () => {
+  const session = connected()
+  session.disconnect()
+  assert.is(replyWaitMs(session), 0)
+  session.connect().clock.advance(ACKNOWLEDGED_MS)
+  session.write('later')
+  assert.ok(session.sender.outlet.isBehind)
 })
 
 test.run()

@@ -14,6 +14,7 @@ const PAGES = ['reference/guarantees.md', 'reference/writes.md']
   .map((page) => readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8'))
   .join()
 const WRITER = {} as End['instance']
+const LOST = { hasLostNode: true } as End['instance']
 const OTHER = {} as End['instance']
 
 /** What has happened around a write at 10 s that a read at 60 s has missed. */
@@ -136,9 +137,10 @@ const HISTORIES: Record<Exclude<Exemption, 'clocks' | 'no room'>, readonly [Hist
     },
   ],
   'last moments': [
-    { ends: [[10_090, WRITER]] },
+    { writer: LOST, ends: [[10_090, LOST]] },
     {
-      'the crash was 110 ms later': { ends: [[10_110, WRITER]] },
+      'the crash was 110 ms later': { ends: [[10_110, LOST]] },
+      'only the process was killed': { writer: WRITER, ends: [[10_090, WRITER]] },
       'a replica has confirmed the write': { fate: 'confirmed' },
       'another member has crashed': { ends: [[10_090, OTHER]] },
     },
@@ -154,6 +156,10 @@ for (const [name, [excused, nearMisses]] of Object.entries(HISTORIES)) {
   for (const [what, change] of Object.entries(nearMisses))
     test(`"${name}" does not apply if ${what}`, () => assert.is(reasonFor({ ...excused, ...change }), null))
 }
+
+test('"last moments" excuses a write of a killed process that was read, but got no reply', () => {
+  assert.is(reasonFor({ fate: 'failed', ends: [[10_090, WRITER]] }), 'last moments')
+})
 
 test('"clocks" excuses a time to live that is wrong by the difference of the clocks, and no more', () => {
   const exemptions = exemptionsOf({ clocksDifferMs: 400 })

@@ -20,8 +20,9 @@ export const EXEMPTIONS = {
     "After a partition, reads return the winning side's value if the eviction policy protects the key. " +
     'The same happens if the losing primary crashes before the partition ends.',
   'last moments':
-    'A crash of a primary loses the unconfirmed writes of its last 100 ms. ' +
-    'If its replica was unreachable, the crash loses those of the last 3 s.',
+    'A primary whose node is lost loses the unconfirmed writes of its last 100 ms. ' +
+    'A killed primary loses only writes that got no reply. ' +
+    'If its replica was unreachable or too slow, any crash loses the writes of the last 3 s.',
   'power cut': 'If all members with a complete copy lose power, the writes of the last 2 s can be lost.',
   clocks: 'If the clocks of members differ or jump, a key or a lease can expire early or late by that amount.',
   // The write fails.
@@ -176,7 +177,8 @@ export class Exemptions {
     const { write, fate } = omission
     return this.#endsOfWriter(omission).some((end) => {
       const ageMs = end.atMs - write.toMs
-      if (ageMs <= LAST_MOMENTS_MS && fate !== 'confirmed') return true
+      const isAtRisk = fate === 'failed' || (fate === 'acknowledged' && end.instance.hasLostNode === true)
+      if (ageMs <= LAST_MOMENTS_MS && isAtRisk) return true
       return ageMs <= OUT_OF_REACH_MS && this.#hadOtherFault({ fromMs: write.fromMs, toMs: end.atMs }, end)
     })
   }

@@ -23,6 +23,38 @@ const RANK_IGNORES_ANCESTRY = {
 }
 
 export const MUTANTS: Readonly<Record<string, Mutant>> = {
+  'reply-before-stream': {
+    consequence: 'a killed primary leaves the old value of a key that it has acknowledged',
+    rewrites: [{ file: 'replication/replication.ts', find: '() => replicas.outlets', replace: '() => []' }],
+    file: 'killed-process.test.ts',
+    test: 'SET at its primary survives the kill of that primary',
+  },
+  'forwarded-reply-before-stream': {
+    consequence: 'a killed primary loses a write that it has acknowledged to another member',
+    rewrites: [
+      { file: 'cache/remote/batch-server.ts', find: 'this.#hasWritten && !replyGate.isOpen', replace: 'false' },
+    ],
+    file: 'killed-process.test.ts',
+    test: 'SET through another member survives the kill of that primary',
+  },
+  'reply-before-log': {
+    consequence: 'a killed server with a data directory loses acknowledged writes',
+    rewrites: [{ file: 'persistence/disk-log.ts', find: 'this.outlet.written = this.changes', replace: 'void 0' }],
+    file: 'killed-process.test.ts',
+    test: 'SET at its primary survives the kill of all members with volumes',
+  },
+  'flush-before-log': {
+    consequence: 'flushed keys return after all processes were killed',
+    rewrites: [
+      {
+        file: 'cache/remote/cluster-commands.ts',
+        find: 'this.replyGate.after(() => synced(null))',
+        replace: 'synced(null)',
+      },
+    ],
+    file: 'killed-process.test.ts',
+    test: 'an invalidation is in the log of every member',
+  },
   'transferred-term-returns': {
     consequence: 'a term from before a transfer deposes the member that took over from the crashed target',
     rewrites: [{ file: 'placement/term.ts', find: 'quorumTermMsOf(a) - quorumTermMsOf(b)', replace: '0' }],

@@ -24,7 +24,7 @@ export const INVARIANTS = {
   'ack=replica survives': 'a write that was acknowledged with ack=replica, or confirmed by WAIT, survives any crash',
   'deleted stays deleted': 'a value that was deleted or replaced does not return, nor does anything derived from it',
   'values stay whole': 'after a partition, a value has all acknowledged changes or is missing, unless it is protected',
-  'crashes undo little': 'a crash undoes only the last moments, or 3 s if a link to a replica was broken',
+  'crashes undo little': 'a kill undoes no acknowledged write, a lost node the last moments, and a broken link 3 s',
   'stale reads keep their limit': 'a read with max-stale has every write that is older than its limit',
   'clients read their own writes': 'a read with max-stale has every write that its member had acknowledged before',
   'elements are popped once': 'no two clients pop the same element, unless a partition or a crash undid the first pop',

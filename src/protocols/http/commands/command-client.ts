@@ -77,6 +77,10 @@ export class CommandClient implements Output {
    * event-loop turn.
    */
   #yielded = false
+  /** True while the response waits at the reply gate. */
+  #isHeld = false
+  /** Whether a reply has been written since the last wait at the reply gate began. */
+  #hasNewReplies = false
 
   constructor(context: CommandContext, exchange: Exchange) {
     const { connection } = exchange
@@ -124,6 +128,7 @@ export class CommandClient implements Output {
     if (this.#state === 'closed') return
     this.source.open(body, kind !== 'command')
     const session = this.#session
+    session.hasWritten = false
     session.user = settings.user
     session.ack = settings.ack
     session.maxStaleMs = settings.maxStaleMs
@@ -135,6 +140,7 @@ export class CommandClient implements Output {
   }
 
   reply(): ReplyWriter {
+    this.#hasNewReplies = true
     return this.#response.writer
   }
 
@@ -189,7 +195,7 @@ export class CommandClient implements Output {
    * Executes as many commands of the request as possible now, and sends the replies that are ready.
    */
   readonly #work = (): void => {
-    if (this.#working || !this.#isServing) return
+    if (this.#working || this.#isHeld || !this.#isServing) return
     const { commandStats, server } = this.#context
     this.#working = true
     const measured = commandStats.begin()
@@ -280,8 +286,20 @@ export class CommandClient implements Output {
       this.#dispatcher.release()
       this.#connection.heldInputBytes = 0
     }
-    if (!this.#response.send(hasAllReplies)) this.#reportMemory()
+    if (hasAllReplies || this.#response.isFull) this.#holdAfterWrites()
+    if (this.#isHeld || !this.#response.send(hasAllReplies)) this.#reportMemory()
     else if (this.#state !== 'closed') this.#state = 'idle'
+  }
+
+  #holdAfterWrites(): void {
+    const { replyGate } = this.#context.cache.cluster
+    this.#isHeld = this.#session.hasWritten && this.#hasNewReplies && !replyGate.isOpen
+    this.#hasNewReplies = false
+    if (!this.#isHeld) return
+    replyGate.after(() => {
+      this.#isHeld = false
+      this.#work()
+    })
   }
 
   /**

@@ -84,9 +84,10 @@ export class ClientLoop {
       done(instance, response, span)
     }
     const timeout = clock.after(TIMEOUT_MS, () => finish(null))
-    const respond = (response: Response): void => {
-      if (!instance.clock.dead) clock.after(network.delay(), () => finish(response))
-    }
+    const respond = (response: Response): void =>
+      instance.node.cache.cluster.replyGate.after(() => {
+        if (!instance.clock.dead) clock.after(network.delay(), () => finish(response))
+      })
     clock.after(network.delay(), () => instance.clock.run(() => send(instance, respond)))
   }
 }

@@ -361,10 +361,11 @@ export class Clients {
       done(response)
     }
     const timer = clock.after(TIMEOUT_MS, finish)
-    const respond = (response: T): void => {
-      if (!instance.clock.dead && instances.get(instance.name) === instance)
-        clock.after(network.delay(), () => finish(response))
-    }
+    const respond = (response: T): void =>
+      instance.node.cache.cluster.replyGate.after(() => {
+        if (!instance.clock.dead && instances.get(instance.name) === instance)
+          clock.after(network.delay(), () => finish(response))
+      })
     clock.after(network.delay(), () => instance.clock.run(() => send(respond)))
   }
 
