@@ -26,6 +26,7 @@ import { keysWritten } from './scenarios/keys.ts'
 import { podDeletedByForce, podKilled, rolledAfterKill } from './scenarios/kill-pod.ts'
 import { installedWithFiles, judged } from './scenarios/manifests.ts'
 import { keysRotated } from './scenarios/member-keys.ts'
+import { shrunkOntoNewVolume } from './scenarios/new-volume.ts'
 import { nodeCut } from './scenarios/node-cut.ts'
 import { drained, nodeCrashed } from './scenarios/nodes.ts'
 import { updatesOverlap } from './scenarios/overlapping-updates.ts'
@@ -92,6 +93,7 @@ const SCENARIOS: readonly Scenario[] = [
   allDeleted,
   allKilledWithVolumes,
   scaledToZero,
+  shrunkOntoNewVolume,
   volumesAdded,
   backupRestored,
   queueRestored,

@@ -1,6 +1,6 @@
 /**
  * The update from the image and the chart of the previous release, with each profile. Under load,
- * one pod is updated and rolled back, and then all pods are updated.
+ * one pod is updated and rolled back, then all pods, and then all pods are updated again.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { PROFILES } from '../../../src/config/profiles.ts'
@@ -42,15 +42,21 @@ export const upgradedFromPrevious: readonly Scenario[] = Object.keys(PROFILES).m
       await writeKeys(client)
       const backup = await jackdaw(kube, ['backup'])
 
+      const updateAll = async (): Promise<void> => {
+        await release.beginUpgrade([...imageTag(image), 'updatePartition=0'])
+        await requireImages(kube, [image, image, image])
+        await requireSteady('all pods use the feature level of this build', () => allUse(kube, FEATURE_LEVEL))
+      }
       const update = async (): Promise<void> => {
         await release.beginUpgrade([...imageTag(image), 'updatePartition=2'])
         await requireImages(kube, [previous.image, previous.image, image])
         await sleep(MIXED_MS)
         await release.beginRollback()
         await requireImages(kube, [previous.image, previous.image, previous.image])
-        await release.beginUpgrade([...imageTag(image), 'updatePartition=0'])
-        await requireImages(kube, [image, image, image])
-        await requireSteady('all pods use the feature level of this build', () => allUse(kube, FEATURE_LEVEL))
+        await updateAll()
+        await release.beginRollback()
+        await requireImages(kube, [previous.image, previous.image, previous.image])
+        await updateAll()
       }
       const load = { ...sideReads(`GET and POST, upgrade as ${profile}`, host), parts: REQUESTS }
       const updateUnderLoad = () => underLoad(context, load, update)
