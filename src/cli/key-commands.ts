@@ -1,8 +1,8 @@
 /**
  * Commands for keys: `get`, `set`, `delete`, `incr`, `ttl`, `expire`, `search` and `keys`.
  *
- * In the forms `store`, `read` and `delete --key`, `store` and `delete` print nothing. `read` prints
- * the value, or a fixed error message if the key is missing.
+ * In the forms `store`, `read` and `delete --key`, `store` and `delete` print nothing. `read`
+ * prints the value, or a fixed error message if the key is missing.
  */
 import { buffer } from 'node:stream/consumers'
 import type { Value } from '../../packages/client/src/index.ts'

@@ -8,7 +8,7 @@ import type { ClusterMembers } from './cluster-members.ts'
 import { SIZE_WARNING_MS } from './options.ts'
 
 const PAIR =
-  'partition is refuse with two members: if one crashes or is cut off, the other refuses writes until it returns or its pod is deleted. Run three members'
+  'partition is refuse with two members: if one crashes or is cut off, the other refuses requests until it returns or its pod is deleted. Run three members'
 const TOO_MANY =
   'a store that is not sharded has more than three members: they add no capacity, and while some are pending, one failure can stop all writes until an operator takes over. Run three members'
 

@@ -201,7 +201,7 @@ export class Replication {
     this.#fence = fence
     this.#stability = stability
     this.#lifecycle = lifecycle
-    this.#admission = new Admission(context, fence, lease, transfer, failover)
+    this.#admission = new Admission(context, fence, lease, transfer)
     this.#stepDown = new StepDown(context, replicas, lostSlots)
     const { log } = conflicts
     this.#primaryWrites = new PrimaryWrites(context, { replicas, streams, pressure, log, stability, routingTables })
@@ -342,9 +342,7 @@ export class Replication {
    * is not in sync, or while this member is fenced.
    */
   staleMs(slot: number): number {
-    return this.#fence.isFenced
-      ? Number.POSITIVE_INFINITY
-      : this.#localReplicas.staleMs(slot, this.#context.clock.cachedNow())
+    return this.#admission.staleMs(slot, this.#localReplicas.staleMs(slot, this.#context.clock.cachedNow()))
   }
 
   /**

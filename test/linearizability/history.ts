@@ -29,8 +29,6 @@ export interface Loss {
 }
 
 const READS: ReadonlySet<string> = new Set(['GET', 'HGET', 'LRANGE', 'inspect'])
-/** For how long after a partition a member may serve its own copy: see `guarantees.md`. */
-export const STALE_US = 15_000_000
 
 export function nowUs(): number {
   return Math.round(performance.now() * 1000)
@@ -53,21 +51,6 @@ export function withoutUnconfirmedReads(history: readonly Operation[], { fromUs,
   const mayHaveSeen = (read: Operation): boolean =>
     read.sentUs <= toUs && unconfirmed.some(({ key, sentUs }) => key === read.key && sentUs <= read.repliedUs)
   return history.filter((operation) => !isRead(operation) || !mayHaveSeen(operation))
-}
-
-/**
- * A member that is cut off serves its own copy. Removes the reads of that member between the cut
- * and `STALE_US` after the partition. Its writes stay, and so do the reads of the other members.
- */
-export function withoutStaleReads(
-  history: readonly Operation[],
-  name: string,
-  cutUs: number,
-  healedUs: number,
-): Operation[] {
-  const mayBeStale = ({ member, sentUs, repliedUs }: Operation): boolean =>
-    member === name && repliedUs >= cutUs && sentUs <= healedUs + STALE_US
-  return history.filter((operation) => !isRead(operation) || !mayBeStale(operation))
 }
 
 export class Checker {

@@ -18,15 +18,7 @@ import { integerOf, RawClient } from '../support/raw-resp.ts'
 import { missing, reportSkip } from '../support/skip.ts'
 import { until } from '../support/until.ts'
 import { Clients } from './clients.ts'
-import {
-  Checker,
-  type Loss,
-  nowUs,
-  type Operation,
-  STALE_US,
-  withoutStaleReads,
-  withoutUnconfirmedReads,
-} from './history.ts'
+import { Checker, type Loss, nowUs, type Operation, withoutUnconfirmedReads } from './history.ts'
 
 const NAMES = ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']
 /** For each key, between two steps. */
@@ -129,18 +121,16 @@ async function partition(network: Network, recording: Recording): Promise<Operat
     for (const other of others) network.deafen(other, [host])
     cut.toUs = nowUs()
     await sleep(PARTITION_MS)
-    await until(() => 'CLUSTERDOWN' in clients.errors, 'a refused write')
+    await until(() => 'CLUSTERDOWN' in clients.errors, 'a refused request')
     const witness = NAMES[others[0] as number] as string
     await until(async () => (await primaryOfQueue(clients, witness)) !== name, 'a failover')
     await clients.progress(1)
   } finally {
     for (const each of NAMES.keys()) network.undeafen(each)
   }
-  const healedUs = nowUs()
-  // From then on, the reads of all members count again.
-  await sleep(STALE_US / 1000)
+  await until(() => hasSlots(name), 'slots to return')
   await recording.settle()
-  return withoutStaleReads(withoutUnconfirmedReads(await clients.stop(), cut), name, cut.fromUs, healedUs)
+  return withoutUnconfirmedReads(await clients.stop(), cut)
 }
 
 /** The primary of the first queue, after each member has got its slots. */
@@ -243,17 +233,6 @@ try {
     assert.ok(await accepts(undone(null, 2)))
     assert.ok(!(await accepts(undone(null, 12))), 'the new primary had the write')
     assert.ok(!(await accepts(undone('1', 2))))
-  })
-
-  await test('only the reads of a member that is cut off may be old, until 15 s after the partition', async () => {
-    const old = (cutOff: string, command: string, atUs: number): Operation[] =>
-      withoutStaleReads(historyOf([0, 1, 'SET', 'OK', '7'], [atUs, atUs + 1, command, '']), cutOff, 10, 20)
-    assert.ok(await accepts(old('a', 'GET', 12)))
-    assert.ok(await accepts(old('a', 'GET', 20 + STALE_US)))
-    assert.ok(!(await accepts(old('a', 'GET', 21 + STALE_US))), 'too late')
-    assert.ok(!(await accepts(old('a', 'GET', 8))), 'before the cut')
-    assert.ok(!(await accepts(old('b', 'GET', 12))), 'another member')
-    assert.ok(!(await accepts(old('a', 'script', 12))), 'a write')
   })
 
   await test('a script of a queue is whole or absent, and no job is lost or doubled', async () => {

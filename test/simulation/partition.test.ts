@@ -1,6 +1,6 @@
 /**
- * `partition=refuse`: the minority side of a partition refuses all writes for as long as the
- * partition lasts, but still serves reads. The majority side accepts writes, and they survive.
+ * `partition=refuse`: the minority side of a partition refuses all reads and writes for as long
+ * as the partition lasts. The majority side accepts writes, and they survive.
  */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
@@ -59,7 +59,7 @@ function askAll(
 }
 
 for (const seed of [1, 2]) {
-  test(`two of five members refuse writes and serve reads, three accept writes, and no refused write is stored (seed ${seed})`, () => {
+  test(`two of five members refuse reads and writes, three accept writes, and no refused write is stored (seed ${seed})`, () => {
     const run = cluster({ nodes: 5, seed, node: { partition: 'refuse' } })
     run.startAll()
     run.untilReady()
@@ -77,10 +77,8 @@ for (const seed of [1, 2]) {
     for (const round of ['early', 'late']) {
       const begunMs = run.clock.now()
       assert.equal(writeAll(run, minority, `refused ${round}`), new Map([['PARTITIONED', 2 * KEYS]]))
-      assert.ok(run.clock.now() - begunMs < 50, 'the writes are refused immediately')
-      const read = readAll(run, minority)
-      assert.equal([...read.keys()].sort(), ['TRY_AGAIN', 'before'], 'a key without a copy here is no miss')
-      assert.ok((read.get('before') ?? 0) > KEYS, 'reads are still served')
+      assert.equal(readAll(run, minority), new Map([['PARTITIONED', 2 * KEYS]]))
+      assert.ok(run.clock.now() - begunMs < 50, 'the requests are refused immediately')
       if (round === 'early') run.clock.advance(40_000)
     }
     assert.equal(

@@ -223,7 +223,7 @@ test('two of three expected members serve collections, databases, tags and inval
   }
 })
 
-test('with partition=refuse, a member that starts alone refuses writes', () => {
+test('with partition=refuse, a member that starts alone refuses requests', () => {
   const run = cluster({ nodes: 3, seed: 5, node: { usesKubernetes: false, partition: 'refuse' } })
   run.start('jackdaw-1')
   run.untilReady(40_000)
@@ -231,7 +231,7 @@ test('with partition=refuse, a member that starts alone refuses writes', () => {
   set(run.instance('jackdaw-1'), 'key', 'value', (error) => answers.push(error?.code))
   get(run.instance('jackdaw-1'), 'key', (error) => answers.push(error?.code))
   run.clock.advance(100)
-  assert.equal(answers, ['PARTITIONED', undefined])
+  assert.equal(answers, ['PARTITIONED', 'PARTITIONED'])
   run.close()
 })
 

@@ -85,12 +85,17 @@ function keyRefusal(bytes: number, maxKeyBytes: number): CacheError {
   )
 }
 
-/** The error for writes in a minority partition. */
+/** The error for requests in a minority partition. */
 export function writesRefused(): CacheError {
-  return new CacheError(
-    'PARTITIONED',
-    'no majority of the cluster confirms this member: writes are refused, nothing was written',
-  )
+  return new CacheError('PARTITIONED', 'no majority of the cluster confirms this member: nothing was read or written')
+}
+
+/**
+ * Whether requests are refused instead of waiting for a primary. A member that is still joining has
+ * no majority either, but will soon have one.
+ */
+export function isCutOff(ownership: Context['ownership']): boolean {
+  return ownership.refusesWrites && ownership.hasJoined
 }
 
 /**

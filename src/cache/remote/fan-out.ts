@@ -15,6 +15,7 @@ import { CacheError, type Done } from '../../model/errors.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../context.ts'
+import { isCutOff, writesRefused } from '../execute/operation-check.ts'
 import { FAN_OUT_RETRY_MS, MOVING_MS, REPLAN_MS } from '../options.ts'
 import type { Reply } from './call-parts.ts'
 import type { FanOutCall } from './call-table.ts'
@@ -112,9 +113,7 @@ export class FanOut {
     const empty = (): SlotSet => new SlotSet()
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const route = ownership.route(slot)
-      // A member that is cut off serves reads from its copy, but has no part for those slots.
-      if (route !== null && (route !== 'here' || ownership.isPrimary(slot)))
-        byPrimary.getOrInsertComputed(route, empty).add(slot)
+      if (route !== null) byPrimary.getOrInsertComputed(route, empty).add(slot)
     }
     const shares = Array.from(byPrimary, ([route, slots]): Share => {
       if (route === 'here') return { name: null, slots, primaryVersion: ownership.primaryVersion }
@@ -211,17 +210,19 @@ export class FanOut {
     }
   }
 
-  /** Calls `next` after a pause, or fails the inquiry if its deadline has passed. */
+  /** Calls `next` after a pause, or fails the inquiry if it is too late or has no majority. */
   #retry<Query, Response>({ deadlineMs, done }: Inquiry<Query, Response>, next: () => void): void {
-    const { clock, forwardTimeoutMs } = this.#context
-    if (clock.now() < deadlineMs) clock.after(FAN_OUT_RETRY_MS, next)
+    const { clock, forwardTimeoutMs, ownership } = this.#context
+    if (isCutOff(ownership)) done(writesRefused(), null)
+    else if (clock.now() < deadlineMs) clock.after(FAN_OUT_RETRY_MS, next)
     else done(new CacheError('TRY_AGAIN', `not every slot was served by a member within ${forwardTimeoutMs} ms`), null)
   }
 
   /**
-   * Answers a question on this member. Refuses if this member is fenced, or if its set of primary
-   * slots no longer has the version `primaryVersion`. Both are checked before and after the
-   * response is computed. A question that names its slots needs no version.
+   * Answers a question on this member. Refuses if this member is fenced or lacks its majority
+   * lease, or if its set of primary slots no longer has the version `primaryVersion`. That is
+   * checked before and after the response is computed. A question that names its slots needs no
+   * version.
    */
   #respondHere<Query, Response>(
     question: Question<Query, Response>,
@@ -231,7 +232,8 @@ export class FanOut {
   ): void {
     const { ownership } = this.#context
     const isBySlot = question.bySlot?.isNarrowed(query) === true
-    const isCurrent = (): boolean => (isBySlot || primaryVersion === ownership.primaryVersion) && !ownership.fenced
+    const isCurrent = (): boolean =>
+      (isBySlot || primaryVersion === ownership.primaryVersion) && !ownership.fenced && !ownership.hasUnconfirmedSlots
     if (isCurrent()) question.response(query, (response) => done(isCurrent() ? response : 'refused'))
     else done('refused')
   }

@@ -4,13 +4,11 @@
  *
  * A member executes a request only if it is the primary of the slot, is not fenced (`fence.ts`),
  * does not wait for a majority lease (`majority-lease.ts`), and no transaction has locked the slot.
- * As an exception, a member of a store that is cut off answers reads from its complete copies.
  * Every request passes these checks, so they allocate nothing.
  */
 
 import type { Context } from '../core/context.ts'
 import type { SlotTable } from '../core/slot-table.ts'
-import type { Failover } from './failover.ts'
 import type { Fence } from './fence.ts'
 import type { MajorityLease } from './majority-lease.ts'
 import type { OwnershipTransfer } from './transfer.ts'
@@ -24,13 +22,11 @@ export type Route = 'here' | string | null
 export class Admission {
   readonly #context: Context
   readonly #table: SlotTable
-  readonly #failover: Failover
   readonly #fence: Fence
   readonly #lease: MajorityLease
   readonly #transfer: OwnershipTransfer
 
-  constructor(context: Context, fence: Fence, lease: MajorityLease, transfer: OwnershipTransfer, failover: Failover) {
-    this.#failover = failover
+  constructor(context: Context, fence: Fence, lease: MajorityLease, transfer: OwnershipTransfer) {
     this.#context = context
     this.#table = context.table
     this.#fence = fence
@@ -40,7 +36,7 @@ export class Admission {
 
   /** Whether this member may execute requests for the slot now. */
   executes(slot: number): boolean {
-    return (this.#serves(slot) || this.#readsAlone(slot)) && !this.#table.lockedSlots.has(slot)
+    return this.#serves(slot) && !this.#table.lockedSlots.has(slot)
   }
 
   /**
@@ -48,7 +44,7 @@ export class Admission {
    * transaction has locked the slot.
    */
   acceptsWrites(slot: number): boolean {
-    return this.#serves(slot) && !this.#lease.refusesWrites
+    return this.#serves(slot)
   }
 
   /**
@@ -70,15 +66,15 @@ export class Admission {
   }
 
   /**
-   * Whether this member refuses writes, and answers reads in place of a primary that it cannot
-   * reach. Only a complete copy may answer: a store must not report its keys as missing.
+   * Returns an upper bound for the staleness of this member's copy, in ms, for a read that this
+   * member may not execute as the primary. `replicaMs` is how far a replica is behind its primary.
+   * Once the majority lease has ended, another primary can have written, whatever the role here.
    */
-  #readsAlone(slot: number): boolean {
+  staleMs(slot: number, replicaMs: number): number {
     const table = this.#table
-    if (!this.#lease.refusesWrites || this.#fence.isFenced || table.unowned.has(slot)) return false
-    const { name, generation } = table.knownTerm(slot)
-    if (!this.#failover.isCutOff || !this.#context.members.isGone(name, generation)) return false
-    return table.isCopyComplete(slot) && !table.restored.has(slot)
+    if (this.#fence.isFenced) return Number.POSITIVE_INFINITY
+    const lacksOnlyLease = table.isPrimary(slot) && this.#lease.delays(slot) && !table.lockedSlots.has(slot)
+    return Math.max(lacksOnlyLease ? 0 : replicaMs, this.#lease.lapsedMs)
   }
 
   #serves(slot: number): boolean {

@@ -258,12 +258,6 @@ export class Failover {
     return this.#forced.size
   }
 
-  /** Whether this member sees no majority, and has given the others time to become reachable. */
-  get isCutOff(): boolean {
-    const { clock, view } = this.#context
-    return view().quorum() === 'half' || clock.cachedNow() - this.#fewSinceMs >= MINORITY_WAIT_MS
-  }
-
   tick(nowMs: number): void {
     const isFew = this.#context.view().quorum() === 'few'
     this.#fewSinceMs = isFew ? Math.min(nowMs, this.#fewSinceMs) : Number.POSITIVE_INFINITY

@@ -13,8 +13,8 @@
  *
  * Requests for an unconfirmed slot wait. After a planned transfer, the wait lasts only one round
  * trip, because the old primary has released the slot. If no quorum responds for a long time,
- * requests stop waiting: writes are refused, and reads are served. With `partition=serve`, a member
- * asks for no confirmations, but still responds to the requests of others.
+ * requests are refused instead. With `partition=serve`, a member asks for no confirmations, but
+ * still responds to the requests of others.
  */
 import * as proto from '../../generated/peer.ts'
 import { CallKind } from '../../generated/peer.ts'
@@ -59,7 +59,7 @@ interface Request {
 }
 
 export class MajorityLease {
-  /** True while no quorum responds. Writes are then refused instead of waiting. */
+  /** True while no quorum responds. Writes are then refused, and so are reads that would wait. */
   refusesWrites = false
   readonly #context: Context
   readonly #isNeeded: boolean
@@ -87,6 +87,8 @@ export class MajorityLease {
    * allows a check in O(1) that the lease still covers every slot.
    */
   #completeVersion = 0
+  /** The end of the last lease that had a quorum and covered all of this member's slots. */
+  #completeUntilMs = Number.NEGATIVE_INFINITY
   #noQuorumSinceMs: number | null = null
   /** The list of voters that was used when the confirmations were last counted. */
   #voters: Voters | null = null
@@ -106,15 +108,22 @@ export class MajorityLease {
    * slot and has none at the moment. O(1).
    */
   delays(slot: number): boolean {
-    if (!this.#isNeeded || this.refusesWrites) return false
+    if (!this.#isNeeded) return false
     return !this.#held.has(slot) || this.#context.clock.cachedNow() >= this.#untilMs
   }
 
   /** Whether requests for any slot of this member may have to wait for a majority lease. O(1). */
   get delaysAny(): boolean {
-    if (!this.#isNeeded || this.refusesWrites) return false
+    if (!this.#isNeeded) return false
     const { clock, table } = this.#context
     return this.#completeVersion !== table.primaryVersion || clock.cachedNow() >= this.#untilMs
+  }
+
+  /**
+   * For how long no quorum has confirmed this member and all its slots, in ms. Always 0 in a cache.
+   */
+  get lapsedMs(): number {
+    return this.#isNeeded ? Math.max(0, this.#context.clock.cachedNow() - this.#completeUntilMs) : 0
   }
 
   /**
@@ -241,7 +250,9 @@ export class MajorityLease {
     this.#untilMs = untilMs
     this.#completeVersion = held.size === slots.size ? table.primaryVersion : 0
     this.#voters = voters
-    this.#decideRefusal(quorumUntilMs(voters, all) > nowMs, voters, nowMs)
+    const quorumMs = quorumUntilMs(voters, all)
+    if (quorumMs > nowMs && held.size === slots.size) this.#completeUntilMs = Math.min(untilMs, quorumMs)
+    this.#decideRefusal(quorumMs > nowMs, voters, nowMs)
     if (!hasChanged) return
     routesChangedSoon()
     // Run the waiting requests before any input is read. Otherwise a newer write to a key could be
@@ -257,8 +268,8 @@ export class MajorityLease {
     if (refuses === this.refusesWrites) return
     this.refusesWrites = refuses
     const fields = { confirmedBy: this.#confirmations.size, voters: voters.byName.size }
-    if (refuses) logger.warn(fields, 'minority partition: refusing writes')
-    else logger.info(fields, 'majority reachable: accepting writes')
+    if (refuses) logger.warn(fields, 'minority partition: refusing requests')
+    else logger.info(fields, 'majority reachable: accepting requests')
     routesChangedSoon()
   }
 }

@@ -453,16 +453,6 @@ test('a scan needs no routing table of a member whose slots are known', () => {
   assert.equal(got, ['10 entries'])
 })
 
-test('a member that serves reads in place of a lost primary returns no incomplete list', () => {
-  const cluster = new ScanCluster()
-  for (const key of names(100)) cluster.put(key)
-  const a = cluster.member('a')
-  const own = new Set(cluster.owners.keys().filter((slot) => a.isPrimary(slot)))
-  a.route = () => 'here'
-  a.isPrimary = (slot) => own.has(slot)
-  assert.is(cluster.next(cluster.scan()), 'TRY_AGAIN')
-})
-
 test('a scan that reaches its time limit fails with TRY_AGAIN', () => {
   const cluster = new ScanCluster()
   cluster.owners[5] = null

@@ -81,14 +81,14 @@ test('a confirmation does not count for a slot that was given up and taken back 
   assert.ok(lease.delays(SLOT))
 })
 
-test('without a quorum, requests wait at first, and then writes are refused', () => {
+test('without a quorum, requests wait at first, and then are refused', () => {
   const { clock, lease } = scene()
   clock.advance(REFUSE_AFTER_MS - 1)
   lease.tick()
   assert.equal([lease.delays(SLOT), lease.refusesWrites], [true, false])
   clock.advance(1)
   lease.tick()
-  assert.equal([lease.delays(SLOT), lease.refusesWrites], [false, true])
+  assert.equal([lease.delays(SLOT), lease.refusesWrites], [true, true])
 })
 
 test.run()

@@ -124,7 +124,7 @@ const HISTORIES: Record<Exclude<Exemption, 'clocks' | 'no room'>, readonly [Hist
     { cut: during(20_000, 70_000), fate: 'confirmed' },
     {
       'the partition has ended': { cut: during(20_000, 59_000) },
-      'a confirmed write has missed it under refuse': { ...SAFEST, isSeenConfirmed: true },
+      'a store has confirmed the write': SAFEST,
     },
   ],
   'losing side': [

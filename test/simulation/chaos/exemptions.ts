@@ -15,7 +15,7 @@ export const EXEMPTIONS = {
   conflict: 'The losing side of a partition wrote the key.',
   'lost copies': 'All up-to-date copies of the key were lost.',
   // The key is older.
-  partition: 'During a partition, and for at most 15 s after it, each side serves its own copy.',
+  partition: 'During a partition, and for at most 15 s after it, each side of a cache serves its own copy.',
   'losing side':
     "After a partition, reads return the winning side's value if the eviction policy protects the key. " +
     'The same happens if the losing primary crashes before the partition ends.',
@@ -46,8 +46,6 @@ export interface Omission {
   readonly writer?: End['instance'] | undefined
   /** That process was on the larger side of a partition. */
   readonly isOfMajority?: boolean
-  /** The request cannot have been answered by the other side of a partition with one writer. */
-  readonly isSeenConfirmed?: boolean
   /** The request was answered by a replica of the primary that executed the write. */
   readonly isSeenOnSameSide?: boolean
   /**
@@ -241,17 +239,14 @@ export class Exemptions {
     return this.#divisions(key, since).some((division) => !past.cutOffOnlyOne(division))
   }
 
-  #isDuringPartition({ key, write, seen, fate, isSeenConfirmed, isSeenOnSameSide }: Omission): boolean {
-    if (isSeenOnSameSide === true) return false
+  #isDuringPartition({ key, write, seen, fate, isSeenOnSameSide }: Omission): boolean {
+    if (isSeenOnSameSide === true || (this.#isStore && fate === 'confirmed')) return false
     return this.#divisions(key, seen).some((division) => {
       const since = { fromMs: Math.min(write.fromMs, division.fromMs), toMs: seen.toMs }
       if (fate !== 'confirmed' || !this.#past.cutOffOnlyOne(since)) return true
       // A member that was paused, or has lost all streams, asks the others before it answers.
       const [cause] = this.#past.disturbances(since)
-      return (
-        !((cause?.kind === 'pause' || cause?.kind === 'sidecar') && cause.members > 2) &&
-        !(isSeenConfirmed && this.#settings.partition === 'refuse')
-      )
+      return !((cause?.kind === 'pause' || cause?.kind === 'sidecar') && cause.members > 2)
     })
   }
 

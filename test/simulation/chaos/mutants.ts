@@ -467,6 +467,29 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 186,
   },
+  'minority-reads': {
+    consequence: 'a member of a store that is cut off returns old values',
+    rewrites: [
+      {
+        file: 'replication/ownership/admission.ts',
+        find: 'return this.#serves(slot) && ',
+        replace: 'return (this.#serves(slot) || (this.#lease.refusesWrites && this.#table.isPrimary(slot))) && ',
+      },
+    ],
+    seed: 42,
+  },
+  'search-without-lease': {
+    consequence: 'a primary whose majority lease has ended answers searches and counts',
+    rewrites: [{ file: 'cache/remote/fan-out.ts', find: '!ownership.hasUnconfirmedSlots', replace: 'true' }],
+    file: 'minority-reads.test.ts',
+    test: 'a primary answers no question about all keys once its lease has ended',
+  },
+  'staleness-without-majority': {
+    consequence: 'the minority of a store returns values that are older than the client allows',
+    rewrites: [{ file: 'replication/ownership/admission.ts', find: 'this.#lease.lapsedMs', replace: '0' }],
+    file: 'minority-reads.test.ts',
+    test: 'answers stale reads only within their limit',
+  },
   'unmet-members-not-counted': {
     consequence: 'members that have met only each other take themselves for the majority',
     rewrites: [

@@ -151,12 +151,6 @@ export class Timeline {
     this.#primaryVersions = versions
   }
 
-  /** Must be called at each response, because a member can read alone for less than `LOOK_MS`. */
-  answered({ slot }: { readonly slot: number }): void {
-    const isUnseen = !this.#divided.has(slot) && this.#cluster.instances.values().some((one) => readsAlone(one, slot))
-    if (isUnseen) this.findDivisions()
-  }
-
   hasEnded(instance: Instance): boolean {
     return this.ends.some((end) => end.instance === instance)
   }
@@ -305,16 +299,10 @@ export class Timeline {
   }
 }
 
-/** A member of a store that is cut off answers reads without a term of its own. */
-function readsAlone({ clock, node }: Instance, slot: number): boolean {
-  const { replication } = node.internals
-  return replication.refusesWrites && !replication.isPrimary(slot) && !clock.paused && replication.executes(slot)
-}
-
 function isSettled(instance: Instance, slot: number, term: Term | null): boolean {
   const { replication } = instance.node.internals
   const known = replication.term(slot)
-  if ((known !== null && isBallot(known)) || readsAlone(instance, slot)) return false
+  if (known !== null && isBallot(known)) return false
   // A process that has just started knows no term.
   return sameOwner(known ?? term, term) && !replication.hasConflicts(slot)
 }

@@ -108,9 +108,9 @@ export interface RouteParts {
 }
 
 /** Errors of every route that reads from the cache. */
-export const CACHE_ERRORS: readonly ErrorCode[] = ['TRY_AGAIN', 'BUSY', 'INTERNAL']
+export const CACHE_ERRORS: readonly ErrorCode[] = ['TRY_AGAIN', 'BUSY', 'PARTITIONED', 'INTERNAL']
 /** Errors of every route that changes the cache. */
-export const CHANGE_ERRORS: readonly ErrorCode[] = [...CACHE_ERRORS, 'OUTCOME_UNKNOWN', 'PARTITIONED', 'DISK_FAILING']
+export const CHANGE_ERRORS: readonly ErrorCode[] = [...CACHE_ERRORS, 'OUTCOME_UNKNOWN', 'DISK_FAILING']
 /** Errors of every route that writes keys and supports `ack`. */
 export const WRITE_ERRORS: readonly ErrorCode[] = [...CHANGE_ERRORS, 'NO_REPLICAS', 'NOT_CONFIRMED']
 /** Additional errors of every route with a body. */

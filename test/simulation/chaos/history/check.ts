@@ -157,7 +157,6 @@ class KeyCheck {
       fate: isConfirmed(change) ? 'confirmed' : change.isAcknowledged ? 'acknowledged' : 'failed',
       writer: write?.instance,
       isOfMajority: write?.isInMajority === true,
-      isSeenConfirmed: request.isConfirmed,
       isSeenOnSameSide: request.replicaTerm !== null && sameOwner(request.replicaTerm, write?.term ?? null),
       wasWritten: ({ fromMs, toMs }, majorityMs) =>
         requests.some(

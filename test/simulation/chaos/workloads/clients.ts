@@ -324,7 +324,6 @@ export class Clients {
     responses: readonly (Response | null)[],
   ): void {
     this.answers.set(said, (this.answers.get(said) ?? 0) + 1)
-    if (fate === 'acknowledged') this.#parts.timeline.answered(key)
     for (const [i, request] of requests.entries()) {
       const { n, command, ack, through } = request
       // A full store can refuse one command of a transaction and execute the others.
