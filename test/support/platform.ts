@@ -212,9 +212,10 @@ export class Platform {
   }
 
   #snapshot(): DiscoverySnapshot {
+    const withVolume = this.#withVolume()
     return {
       isLoaded: true,
-      withVolume: this.allowsClaims ? this.#withVolume() : null,
+      ...(withVolume.length === 0 ? {} : { withVolume: this.allowsClaims ? withVolume : null }),
       ...(this.#revision === undefined ? {} : { revision: this.#revision }),
       wanted: Array.from({ length: this.replicas }, (_, ordinal) => this.nameOf(ordinal)),
       candidates: [...this.#pods.values()].map(({ name, uid, address, stopping, isStopped, ...pod }) => ({
