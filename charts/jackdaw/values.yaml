@@ -107,8 +107,8 @@ persistence:
   storageClass: ""
   # -- Volume access mode.
   accessMode: ReadWriteOnce
-  # -- When changes are synced to disk: `always`, `everysec` or `no`, like `appendfsync` in Redis.
-  sync: everysec
+  # -- When changes are synced to disk: `always`, `everysec` or `no`, like `appendfsync` in Redis. Empty: `always` with the `store` profile, otherwise `everysec`.
+  sync: ""
   # -- What happens to the volumes when the release is uninstalled: `Retain` or `Delete`.
   whenDeleted: Retain
   # -- The same, for pods removed by a scale-down. A returning pod reconciles its old data with the

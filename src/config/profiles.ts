@@ -12,6 +12,7 @@ export const PROFILES = {
     evictionPolicy: 'noeviction',
     ack: 'replica',
     partition: 'refuse',
+    persistSync: 'always',
   },
 } as const
 

@@ -418,6 +418,14 @@ test('a profile sets defaults, which flags and variables override', () => {
   assert.equal([reads.replicas, reads.maxStaleMs], [Number.POSITIVE_INFINITY, 0])
 })
 
+test('only a store syncs each write, unless it is told otherwise', () => {
+  const settings = [['--profile=store'], ['--profile=store', '--persist-sync=everysec'], ['--profile=read-heavy'], []]
+  assert.equal(
+    settings.map((flags) => read(flags).persistSync),
+    ['always', 'everysec', 'everysec', 'everysec'],
+  )
+})
+
 test('a store has ack=local only if it is configured for one member', () => {
   const settings = [[], ['--seeds=jackdaw-0=a:1'], ['--discovery=dns', '--dns-name=a'], ['--ack=all']]
   assert.equal(

@@ -69,7 +69,7 @@
 {{- end }}
 - name: JACKDAW_DATA_DIR
   value: {{ include "jackdaw.hasVolumes" . | empty | ternary "" "/data" | quote }}
-{{- if include "jackdaw.hasVolumes" . }}
+{{- if and (include "jackdaw.hasVolumes" .) .Values.persistence.sync }}
 - name: JACKDAW_PERSIST_SYNC
   value: {{ .Values.persistence.sync | quote }}
 {{- end }}

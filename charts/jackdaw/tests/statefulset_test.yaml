@@ -347,6 +347,17 @@ tests:
       - contains:
           path: spec.template.spec.containers[0].env
           content: { name: JACKDAW_DATA_DIR, value: "" }
+  - it: leaves the sync mode to the profile
+    set: { profile: store }
+    asserts:
+      - notExists:
+          path: spec.template.spec.containers[0].env[?(@.name == "JACKDAW_PERSIST_SYNC")]
+  - it: passes on a sync mode that is set
+    set: { profile: store, persistence.sync: everysec }
+    asserts:
+      - contains:
+          path: spec.template.spec.containers[0].env
+          content: { name: JACKDAW_PERSIST_SYNC, value: everysec }
   - it: gives each pod a volume for its data
     set:
       persistence.enabled: true

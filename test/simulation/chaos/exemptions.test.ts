@@ -147,7 +147,10 @@ const HISTORIES: Record<Exclude<Exemption, 'clocks' | 'no room'>, readonly [Hist
   ],
   'power cut': [
     { disks: true, kind: 'blackout', ends: [[11_900, WRITER, 1]] },
-    { 'the write was 2.1 s old': { ends: [[12_100, WRITER, 1]] } },
+    {
+      'the write was 2.1 s old': { ends: [[12_100, WRITER, 1]] },
+      'a store has acknowledged the write': { partition: 'refuse' },
+    },
   ],
 }
 

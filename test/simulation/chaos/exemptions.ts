@@ -23,7 +23,9 @@ export const EXEMPTIONS = {
     'A primary whose node is lost loses the unconfirmed writes of its last 100 ms. ' +
     'A killed primary loses only writes that got no reply. ' +
     'If its replica was unreachable or too slow, any crash loses the writes of the last 3 s.',
-  'power cut': 'If all members with a complete copy lose power, the writes of the last 2 s can be lost.',
+  'power cut':
+    'If all members with a complete copy lose power, a cache can lose the writes of the last 2 s. ' +
+    'A store loses only writes that got no reply.',
   clocks: 'If the clocks of members differ or jump, a key or a lease can expire early or late by that amount.',
   // The write fails.
   'no room': 'If keys may not be evicted, a replica without memory for a write does not confirm it.',
@@ -166,7 +168,8 @@ export class Exemptions {
     })
   }
 
-  #isOfPowerCut({ write, seen }: Omission): boolean {
+  #isOfPowerCut({ write, seen, fate }: Omission): boolean {
+    if (this.#isStore && fate !== 'failed') return false
     const span = { fromMs: write.fromMs, toMs: Math.min(seen.toMs, write.toMs + SYNCED_MS) }
     return this.#settings.disks && this.#past.ends.some(({ atMs, members }) => members === 1 && isWithin(atMs, span))
   }

@@ -43,6 +43,12 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'killed-process.test.ts',
     test: 'SET at its primary survives the kill of all members with volumes',
   },
+  'store-syncs-every-second': {
+    consequence: 'a store loses acknowledged writes in a power cut',
+    rewrites: [{ file: 'config/profiles.ts', find: "persistSync: 'always'", replace: "persistSync: 'everysec'" }],
+    file: 'power-cut.test.ts',
+    test: 'a store of 3 keeps every acknowledged write',
+  },
   'flush-before-log': {
     consequence: 'flushed keys return after all processes were killed',
     rewrites: [

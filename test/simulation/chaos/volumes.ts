@@ -3,6 +3,7 @@
  * may also get an earlier state of its volume, an empty volume, or the volume of another member.
  * The other volumes stay as they are, so every slot keeps a copy of what was synced.
  */
+import { PROFILES } from '../../../src/config/profiles.ts'
 import { type Random, randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import { FakeDisk } from '../../persistence/fake-disk.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
@@ -28,10 +29,10 @@ export class Volumes {
 
   constructor(
     { clock, instances, platform }: Cluster,
-    { seed }: Plan,
+    { seed, partition }: Plan,
     { timeline, trace, verdict }: { readonly timeline: Timeline; readonly trace: Trace; readonly verdict: Verdict },
   ) {
-    this.#disks = new Disks(seed)
+    this.#disks = new Disks(seed, partition === 'refuse' ? PROFILES.store.persistSync : 'everysec')
     this.#random = new SeededRandom(seed)
     this.#timeline = timeline
     this.#trace = trace
