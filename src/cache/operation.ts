@@ -18,6 +18,7 @@ import { slotIn, slotOf } from '../model/slot.ts'
 import { storedKey } from '../model/stored-key.ts'
 import type { Timing } from '../model/timing.ts'
 import type { Version } from '../model/version.ts'
+import type { Requester } from './requester.ts'
 import { type ResponseRoom, SMALL_RESULT_BYTES } from './response-room.ts'
 
 export const Op = codes('Op', {
@@ -249,16 +250,7 @@ export const FLUSH_MARGIN_MS = 200
  */
 export type KeyGroup = Buffer | { readonly tags: readonly Buffer[] }
 
-/** The client that sent an operation. */
-export interface Requester {
-  /** The client has closed its connection, or its deadline has passed. */
-  readonly gone: boolean
-  /**
-   * True if the client calls `Cluster.sync` after its last write, so that the individual writes
-   * need not wait for the disk.
-   */
-  readonly syncsLater?: boolean
-}
+export type { Requester }
 
 /**
  * The `maxResultBytes` that means no limit. It exceeds any result and is still a V8 small integer.

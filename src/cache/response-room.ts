@@ -12,7 +12,7 @@
 import type { Clock } from '../lib/clock.ts'
 import { CacheError, ERRORS } from '../model/errors.ts'
 import type { Timing } from '../model/timing.ts'
-import { HALF_CLOSE_MS } from './options.ts'
+import { ABANDONED, isAbandoned, type Requester } from './requester.ts'
 
 /**
  * A result up to this size needs no reserved response memory, so its request never waits for any.
@@ -74,14 +74,14 @@ export class NoRoomError extends CacheError {
 export interface WaitingRequest {
   /** Reserves memory for the response. If `null`, the request begins without waiting. */
   readonly room: ResponseRoom | null
-  readonly requester: { readonly gone: boolean } | null
+  readonly requester: Requester | null
   readonly timing: Timing | null
   fail(error: CacheError): void
 }
 
 /**
  * Calls `begin` once `bytes` are reserved for the response. Fails the request if its client has
- * left.
+ * given up.
  */
 export function whenRoom(clock: Clock, request: WaitingRequest, bytes: number, begin: () => void): void {
   if (request.room === null) {
@@ -93,16 +93,7 @@ export function whenRoom(clock: Clock, request: WaitingRequest, bytes: number, b
   request.room.wait(bytes, (error) => {
     request.timing?.enter('execute')
     if (error !== null) request.fail(error)
-    else if (isAbandoned(request, clock.now() - sinceMs)) request.fail(clientGone())
+    else if (isAbandoned(request, clock.now() - sinceMs)) request.fail(ABANDONED)
     else begin()
   })
-}
-
-/** Whether a request must be dropped after a wait of `waitedMs`, because its client has gone. */
-export function isAbandoned({ requester }: Pick<WaitingRequest, 'requester'>, waitedMs: number): boolean {
-  return requester?.gone === true && waitedMs >= HALF_CLOSE_MS
-}
-
-export function clientGone(): CacheError {
-  return new CacheError('TRY_AGAIN', 'the client has gone, or its deadline has passed')
 }

@@ -1,51 +1,76 @@
 /**
- * Abandonment: decides whether a client has given up its waiting requests. Such a client may have
- * written newer values on another connection, so its input must not be executed any more.
+ * Abandonment: finds out whether the client of a socket has given up (`cache/requester.ts`), and
+ * sums up how long its unexecuted input has waited.
  *
- * A close looks like a half-close until the member sends something: a closed socket then answers
- * with a reset. So a client has given up if it has closed its side, and has waited for
- * `HALF_CLOSE_MS` without a reply. A client that accepts a reply after closing its side has only
- * half-closed, and is still served.
+ * A client has given up if it has closed its side, with two exceptions. A client that wants no
+ * replies has nothing to wait for, so its close is no timeout. And a client that accepts a reply
+ * after closing its side has only half-closed: a closed socket answers with a reset.
  */
 import type { Socket } from 'node:net'
 import { HALF_CLOSE_MS } from '../cache/options.ts'
-import type { Peer } from '../requests/work-limit.ts'
+import { isAbandoned } from '../cache/requester.ts'
+import type { InputWait } from '../requests/work-limit.ts'
 import { sentBytes } from './shared-read-buffer.ts'
 import { peerStateOf } from './socket-buffers.ts'
 
-export class Abandonment implements Peer {
+export interface ReplyingConnection {
+  /** False while the client has turned its replies off. */
+  readonly wantsReplies?: boolean
+}
+
+export class Abandonment implements InputWait {
   readonly #socket: Socket
+  readonly #connection: ReplyingConnection
   readonly #counter: { abandonedTotal: number }
   /** The sum of the waits since the last reply, and the bytes sent at the end of the last wait. */
   #waitedMs = 0
   #sentBytes = 0
   #state: 'open' | 'closed' | 'half-closed' | 'given up' = 'open'
 
-  constructor(socket: Socket, counter: { abandonedTotal: number }) {
+  constructor(socket: Socket, connection: ReplyingConnection, counter: { abandonedTotal: number }) {
     this.#socket = socket
+    this.#connection = connection
     this.#counter = counter
   }
 
   /** Records the end of a wait that the member has imposed on the client's input. */
   waited(ms: number): void {
     this.#noticeReplies()
-    this.#waitedMs += ms
+    if (this.#connection.wantsReplies !== false) this.#waitedMs += ms
   }
 
-  /** Forgets the waits, once all input has been executed. Some clients turn their replies off. */
+  /** Forgets the waits, once all input has been executed. */
   reset(): void {
     this.#waitedMs = 0
   }
 
   /** If true, the caller must drop the input and send `ABANDONED`. Cheap unless it has waited. */
-  hasGivenUp(): boolean {
+  get isInputAbandoned(): boolean {
+    if (this.#state === 'given up') return true
     if (this.#waitedMs > 0) this.#noticeReplies()
-    if (this.#waitedMs === 0 || this.#state === 'given up') return this.#state === 'given up'
-    const peer = peerStateOf(this.#socket)
+    if (this.#waitedMs === 0) return false
+    // After a reset, no more time is needed to rule out a half-close.
+    return isAbandoned({ requester: this }, this.#look() === 'reset' ? HALF_CLOSE_MS : this.#waitedMs)
+  }
+
+  /** See `Requester`. It stays true, so that no later request overtakes a dropped one. */
+  hasGivenUp(): boolean {
+    if (this.#state === 'given up') return true
+    if (this.#connection.wantsReplies === false) return false
+    const peer = this.#look()
     if (peer === 'open' || (peer === 'closed' && this.#state === 'half-closed')) return false
-    this.#state = peer === 'reset' || this.#waitedMs >= HALF_CLOSE_MS ? 'given up' : 'closed'
-    if (this.#state === 'given up') this.#counter.abandonedTotal++
-    return this.#state === 'given up'
+    this.#state = 'given up'
+    this.#counter.abandonedTotal++
+    return true
+  }
+
+  /** Asks the kernel, which knows of a close even while the socket is not read. */
+  #look(): ReturnType<typeof peerStateOf> {
+    if (this.#socket.destroyed) return 'reset'
+    this.#noticeReplies()
+    const peer = peerStateOf(this.#socket)
+    if (peer === 'closed' && this.#state === 'open') this.#state = 'closed'
+    return peer
   }
 
   #noticeReplies(): void {

@@ -17,7 +17,8 @@
  * served eventually, provided that clients read their output. To ensure that, clients that do not
  * read are disconnected while a request waits.
  */
-import { clientGone, type ResponseRoom, SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../cache/response-room.ts'
+import { ABANDONED } from '../cache/requester.ts'
+import { type ResponseRoom, SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../cache/response-room.ts'
 import { type Clock, coalesced } from '../lib/clock.ts'
 import { TimeSlice } from '../lib/time-slice.ts'
 import { CacheError } from '../model/errors.ts'
@@ -379,7 +380,7 @@ export class Room implements ResponseRoom {
    * Returns an error if the client has left or the response would be over its limit, else `null`.
    */
   refusalOf(bytes: number): CacheError | null {
-    if (this.#isClosed) return clientGone()
+    if (this.#isClosed) return ABANDONED
     return this.#isOverLimit(bytes) ? overLimit(this.#limitBytes) : null
   }
 

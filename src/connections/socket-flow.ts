@@ -11,7 +11,7 @@ import type { Socket } from 'node:net'
 import type { Clock } from '../lib/clock.ts'
 import { TimeSlice } from '../lib/time-slice.ts'
 import type { RefusableClient, WorkTicket } from '../requests/work-limit.ts'
-import { Abandonment } from './abandonment.ts'
+import { Abandonment, type ReplyingConnection } from './abandonment.ts'
 import type { ClientAccount, ClientMemory, InputFlow, MemoryClient } from './client-memory.ts'
 import { READ_BYTES, type SocketReader, sentBytes } from './shared-read-buffer.ts'
 import { WaitingInput } from './waiting-input.ts'
@@ -20,7 +20,10 @@ import { WaitingInput } from './waiting-input.ts'
 export const FEW_KEYS = 16
 const LINE_FEED = 0x0a
 
-export interface FlowConnection extends MemoryClient, Pick<InputFlow, 'isExecuting' | 'hasManyKeys'> {
+export interface FlowConnection
+  extends MemoryClient,
+    ReplyingConnection,
+    Pick<InputFlow, 'isExecuting' | 'hasManyKeys'> {
   /** Whether enough input waits for the member, and not for the client to read its responses. */
   readonly isBehind: boolean
   /** Whether the connection discards its input. It is then always read, to notice its close. */
@@ -73,7 +76,7 @@ export class SocketFlow implements InputFlow {
       () => (refusable ? READ_BYTES : context.clientMemory.readBytes(this.isLastReadFull && !this.#isPaused)),
     )
     this.account = context.clientMemory.open(connection, this)
-    this.abandonment = new Abandonment(this.socket, context.clientMemory.work)
+    this.abandonment = new Abandonment(this.socket, connection, context.clientMemory.work)
     this.ticket = context.clientMemory.work.newTicket(refusable, this.abandonment)
     this.socket.on('error', ignore)
   }

@@ -15,7 +15,7 @@
  * A single key with nothing ahead of it on its connection is never counted, and never waits.
  * Neither does anything that comes from another member, so members cannot wait for each other.
  */
-import { isAbandoned } from '../cache/response-room.ts'
+import { ABANDONED, isAbandoned, type Requester } from '../cache/requester.ts'
 import { type Clock, coalesced } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import { CacheError } from '../model/errors.ts'
@@ -68,26 +68,19 @@ const CATCH_UP_CHECK_MS = 1
 
 /** One error object for all refusals, because creating a stack trace is expensive. */
 export const OVERLOADED = new CacheError('BUSY', 'this member is overloaded: nothing was executed, try again later')
-/** The error for the input of a client that has given up, see `Peer`. */
-export const ABANDONED = new CacheError(
-  'TRY_AGAIN',
-  'the client closed its connection while requests were waiting: the remaining ones were not executed',
-)
 
 /** A client whose protocol can refuse a request, rather than only delay it. */
-export interface RefusableClient {
-  /** Whether the client has closed its side of the connection. */
-  readonly gone: boolean
+export interface RefusableClient extends Pick<Requester, 'hasGivenUp'> {
   /** The memory that the request takes while it waits. */
   readonly requestBytes: number
   /** How long the request has already waited for client memory. */
   readonly delayMs: number
 }
 
-/** The other end of a connection, see `connections/abandonment.ts`. */
-export interface Peer {
+/** The wait of a connection's input, see `connections/abandonment.ts`. */
+export interface InputWait {
   waited(ms: number): void
-  hasGivenUp(): boolean
+  readonly isInputAbandoned: boolean
 }
 
 export interface WorkLimits {
@@ -121,7 +114,7 @@ export class WorkLimit {
   waitingBytes = 0
   /** The keys that have begun and not finished. */
   heldKeys = 0
-  /** How often waiting input was dropped because its client had closed the connection. */
+  /** The connections whose client has given up while its requests were waiting. */
   abandonedTotal = 0
   readonly checkLater: () => void
   readonly classes: readonly SizeClass[]
@@ -143,8 +136,8 @@ export class WorkLimit {
   }
 
   /** Returns the ticket of a connection or call. Without `client`, nothing is ever refused. */
-  newTicket(client: RefusableClient | null = null, peer: Peer | null = null): WorkTicket {
-    return new WorkTicket(this, client, peer)
+  newTicket(client: RefusableClient | null = null, input: InputWait | null = null): WorkTicket {
+    return new WorkTicket(this, client, input)
   }
 
   // The following methods are for `SizeClass` and `WorkTicket`.
@@ -177,10 +170,8 @@ export class WorkLimit {
     for (const sizeClass of this.classes)
       for (const [ticket, waiter] of sizeClass.waiting) {
         if (nowMs - waiter.sinceMs >= OVERLOAD.waitMs) this.noteOverload()
-        if (isAbandoned(waiter, nowMs - waiter.sinceMs)) {
-          this.abandonedTotal++
-          sizeClass.remove(ticket)?.end(ABANDONED)
-        } else if (nowMs >= waiter.untilMs) sizeClass.refuse(ticket)
+        if (isAbandoned(waiter, nowMs - waiter.sinceMs)) sizeClass.remove(ticket)?.end(ABANDONED)
+        else if (nowMs >= waiter.untilMs) sizeClass.refuse(ticket)
       }
     if (this.length > 0) this.checkLater()
   }
@@ -316,7 +307,7 @@ export class WorkTicket {
   readonly pipeline: PipelineSize
   readonly #limit: WorkLimit
   readonly #client: RefusableClient | null
-  readonly #peer: Peer | null
+  readonly #input: InputWait | null
   /** The time in queues since `takeWaitMs`. */
   #untakenWaitMs = 0
   /** The class in which the client waits. */
@@ -335,11 +326,11 @@ export class WorkTicket {
   #isClosed = false
 
   /** Do not call this constructor directly: use `WorkLimit.newTicket`. */
-  constructor(limit: WorkLimit, client: RefusableClient | null, peer: Peer | null) {
+  constructor(limit: WorkLimit, client: RefusableClient | null, input: InputWait | null) {
     this.#limit = limit
     this.pipeline = new PipelineSize(client === null)
     this.#heldClass = limit.classOf(1)
-    this.#peer = peer
+    this.#input = input
     this.#client = client
   }
 
@@ -458,7 +449,7 @@ export class WorkTicket {
   dequeued(waitedMs: number): void {
     this.#queue = null
     this.#isDenied = false
-    this.#peer?.waited(waitedMs)
+    this.#input?.waited(waitedMs)
     this.#untakenWaitMs += waitedMs
   }
 
@@ -466,7 +457,7 @@ export class WorkTicket {
     this.#hasBegun = true
     this.#portionClass = sizeClass
     this.#portionKeys = Math.max(keys, PORTION_KEYS)
-    end(this.#peer?.hasGivenUp() ? ABANDONED : null)
+    end(this.#input?.isInputAbandoned ? ABANDONED : null)
     // A large request that has not begun must wait again, or many could begin at once.
     this.#portionKeys = Math.min(this.#portionKeys, PORTION_KEYS)
   }

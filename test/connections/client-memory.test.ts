@@ -158,7 +158,7 @@ test('input is limited to a quarter of the memory that waiting requests and stat
   const memory = clientMemory({ totalBytes: 40 * MIB }, new FakeClock())
   assert.equal([memory.work.limits.executionBytes, memory.work.limits.waitingBytes], [40 * MIB, 20 * MIB])
   const [a, b, c] = ['a', 'b', 'c'].map((name) => new FakeClient(name, memory, []))
-  memory.work.newTicket({ gone: false, requestBytes: 4 * MIB, delayMs: 0 }).wait(2, () => {})
+  memory.work.newTicket({ hasGivenUp: () => false, requestBytes: 4 * MIB, delayMs: 0 }).wait(2, () => {})
   a?.account.update(4 * MIB, 0, 8 * MIB)
   b?.send(7 * MIB)
   assert.is(memory.readBytes(true), READ_BYTES)

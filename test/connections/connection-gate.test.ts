@@ -77,7 +77,7 @@ test('a read gets its share of an eighth of the memory, unless it continues a fu
   flow.holdInput(true)
   other.close()
   assert.is(nextAfter(true), 8 * KIB)
-  assert.is(flowScene({ gone: false, requestBytes: 0, delayMs: 0 }).nextAfter(false), READ_BYTES)
+  assert.is(flowScene({ hasGivenUp: () => false, requestBytes: 0, delayMs: 0 }).nextAfter(false), READ_BYTES)
 })
 
 test('consecutive full reads share a time slice', () => {

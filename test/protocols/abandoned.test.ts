@@ -41,9 +41,10 @@ async function askAndLeave(port: number, request: string, { requesters }: DeafCa
   const socket = connect(port, '127.0.0.1', () => socket.write(request))
   await until(() => requesters.length > before)
   const requester = requesters.at(-1)
-  assert.is(requester?.gone, false, request)
+  assert.equal([requester?.gone, requester?.hasGivenUp()], [false, false], request)
   socket.destroy()
   await until(() => requester?.gone === true)
+  assert.ok(requester?.hasGivenUp(), request)
 }
 
 test('HTTP: the client closes the connection during a write', async () => {
@@ -88,6 +89,23 @@ test('RESP: the client closes the connection during several commands', async () 
   }
 })
 
+for (const mode of ['OFF', 'SKIP'])
+  test(`RESP: a client that closes after CLIENT REPLY ${mode} has not given up`, async () => {
+    const { cache } = localCache()
+    const deaf = new DeafCache()
+    cache.select = () => cache
+    cache.execute = (operation, done) => deaf.execute(operation, done)
+    const running = await startServer({ cache })
+    try {
+      connect(running.port, '127.0.0.1').end(`CLIENT REPLY ${mode}\r\nSET k v\r\n`)
+      await until(() => deaf.requesters[0]?.gone === true)
+      assert.not.ok(deaf.requesters[0]?.hasGivenUp())
+    } finally {
+      deaf.end()
+      await running.close()
+    }
+  })
+
 test('text: the client closes the connection', () => {
   const cache = new DeafCache()
   return withText(async ({ port }) => {
@@ -108,7 +126,7 @@ test('gRPC: the client cancels the call, or its deadline passes', () => {
         await client.call(method, request, { deadline: Date.now() + ms })
       const requester = cache.requesters.splice(0).at(-1)
       assert.ok(requester !== undefined && requester !== null)
-      await until(() => requester.gone)
+      await until(() => requester.gone && requester.hasGivenUp())
     }
   })
 })

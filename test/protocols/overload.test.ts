@@ -234,6 +234,22 @@ for (const waitMs of [HALF_CLOSE_MS - 1, HALF_CLOSE_MS])
     }
   })
 
+test('a client that has turned its replies off keeps its input, however long it waits after its close', async () => {
+  const { stepped, servers, work, waiting, executed, release } = await saturated()
+  const input = 'CLIENT REPLY OFF\r\nMSET a 1 b 2\r\nSET c 3\r\n'
+  try {
+    const output = text(connect(servers.ports.resp, '127.0.0.1').end(input))
+    await waiting(1)
+    await servers.ask(['http', 'GET /live'], 'app')
+    const before = executed()
+    stepped.advance(10 * HALF_CLOSE_MS)
+    release()
+    assert.equal([await output, work.abandonedTotal, executed() - before], ['', 0, 3])
+  } finally {
+    await servers.close()
+  }
+})
+
 test('a Redis client that closes after a long wait loses its input at once, and an HTTP list its rest', async () => {
   const { stepped, servers, waiting, executed, release } = await saturated(20_000)
   const words = ['MSET', ...Array(4000).fill('k')]

@@ -1,4 +1,5 @@
 /** Leases at one member with a stepped clock: over RESP, over HTTP, and in the client. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Argument, JackdawClient } from '../../packages/client/src/index.ts'
@@ -9,6 +10,7 @@ import { accessWith } from '../support/access.ts'
 import { FakeClock, SteppedClock } from '../support/fake-clock.ts'
 import { type LocalCache, localCache } from '../support/local-cache.ts'
 import { deleteOf } from '../support/operations.ts'
+import { FakeRequester } from '../support/requester.ts'
 import { respClient } from '../support/resp-server.ts'
 import { until } from '../support/until.ts'
 
@@ -202,13 +204,13 @@ test('waiters share their attempts, and end with their time, their client or the
         leaseMs: 1000,
         waitMs: 5000,
         refreshMs: 0,
-        requester: { gone: false },
+        requester: new FakeRequester(),
         ...request,
       },
       ({ error, token }) => told.add(`${name}: ${error?.code ?? (token === null ? 'nothing' : 'token')}`),
     )
   read('first')
-  read('gone', { requester: { gone: true } })
+  read('gone', { requester: new FakeRequester(true) })
   read('impatient', { waitMs: 500 })
   read('next')
   for (let i = 0; i < 100; i++) read('others')

@@ -1,4 +1,5 @@
 /** Leases in a cluster: one computation for 10,000 callers, also if members or links fail. */
+import { FakeRequester } from '../support/requester.ts'
 import '../support/few-slots.ts'
 import { setImmediate } from 'node:timers/promises'
 import { suite } from 'uvu'
@@ -62,7 +63,7 @@ class Scene {
       leaseMs: LEASE_MS,
       waitMs: 60_000,
       refreshMs: 0,
-      requester: { gone: false },
+      requester: new FakeRequester(),
     }
     const done = ({ error, entry, token }: LeaseResult): void => {
       const answer = error?.code ?? String(entry?.valueBytes())

@@ -40,7 +40,8 @@ import type { Reply } from '../remote/call-parts.ts'
 import { LOCK, type LockedWrite, SPECULATE, UNLOCK } from '../remote/lock-calls.ts'
 import { type CallDone, gather, MemberCalls } from '../remote/member-calls.ts'
 import type { ReplicaReads } from '../replica-reads.ts'
-import { isAbandoned, type ResponseRoom, UNKNOWN_BYTES, whenRoom } from '../response-room.ts'
+import { isAbandoned } from '../requester.ts'
+import { type ResponseRoom, UNKNOWN_BYTES, whenRoom } from '../response-room.ts'
 import { LockedEntries, LockedRunner } from './locked-entries.ts'
 import type { RemoteCollection } from './remote-collection.ts'
 import { LARGE_VALUES, type LockResponse, type SlotLocks, tooLarge } from './slot-locks.ts'
@@ -134,7 +135,7 @@ export class CrossSlotTransactions {
 
   #attempt(request: StartedRequest, deadlineMs: number): void {
     const { clock, forwardTimeoutMs, store } = this.#context
-    if (clock.now() >= deadlineMs || request.requester?.gone === true) {
+    if (clock.now() >= deadlineMs || isAbandoned(request, clock.now() - (deadlineMs - forwardTimeoutMs))) {
       request.done(
         new CacheError(
           'TRY_AGAIN',

@@ -101,6 +101,8 @@ export class Dispatcher {
   /** True if the client's next command waits for the end of CLIENT PAUSE. */
   #isPaused = false
   #lastWasCheap = false
+  /** The value of `Session.commands` at the last command whose reply CLIENT REPLY SKIP dropped. */
+  #skippedCommand = -1
   #closed = false
 
   constructor(session: Session, output: Output, context: DispatcherContext) {
@@ -155,6 +157,11 @@ export class Dispatcher {
   unblock(how: WaitEnd): boolean {
     this.#blocked?.end(how)
     return this.#blocked !== null
+  }
+
+  /** False if CLIENT REPLY has turned off the reply to the latest command, or to the next one. */
+  get wantsReplies(): boolean {
+    return !this.#repliesOff() && this.#session.commands !== this.#skippedCommand
   }
 
   get inTransaction(): boolean {
@@ -461,8 +468,10 @@ export class Dispatcher {
 
   #commandEnded(): void {
     const session = this.#session
-    if (session.replyMode === 'skip') session.replyMode = 'on'
-    else if (session.replyMode === 'skipping') session.replyMode = 'skip'
+    if (session.replyMode === 'skip') {
+      session.replyMode = 'on'
+      this.#skippedCommand = session.commands
+    } else if (session.replyMode === 'skipping') session.replyMode = 'skip'
     // CLIENT CACHING is valid for the next command, or for all of a transaction.
     if (session.tracking !== null && this.#queue === null && !session.lastCommand.startsWith('client|'))
       session.tracking.caching = false

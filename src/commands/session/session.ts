@@ -72,6 +72,8 @@ export interface SessionControl extends Receiver {
   end(): void
   /** True once the server has closed its side of the connection. `send` then has no effect. */
   readonly ended: boolean
+  /** See `Requester`. Without a socket, a client has given up once it is `gone`. */
+  hasGivenUp?(): boolean
   /** Closes the connection at once. */
   destroy(): void
   /** Closes the connection after an exception in the code of a command. */
@@ -506,6 +508,10 @@ export class Session implements Requester, ErrorCounter {
     this.cache = this.cache.select(database)
     this.#guardedCache = null
     this.database = database
+  }
+
+  hasGivenUp(): boolean {
+    return this.control.hasGivenUp?.() ?? this.gone
   }
 
   /**

@@ -54,7 +54,7 @@ export class CallMemory implements RefusableClient {
   readonly room: Room | null
   readonly ticket: WorkTicket | null
   /** A call leaves the work limit as soon as it is cancelled, and has a deadline of its own. */
-  readonly gone = false
+  readonly hasGivenUp = (): boolean => false
   readonly delayMs = 0
   readonly #call: ServerInterceptingCallInterface
   readonly #stream: ServerHttp2Stream

@@ -90,6 +90,7 @@ function callerOf(call: Call, cache: UserCache): Caller {
     get gone() {
       return call.cancelled
     },
+    hasGivenUp: () => call.cancelled,
   }
 }
 

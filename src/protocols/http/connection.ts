@@ -11,8 +11,10 @@
  * After a malformed request, the connection drops all further input, because the start of the next
  * request is unknown (request smuggling).
  */
+
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
+import { ABANDONED } from '../../cache/requester.ts'
 import type { ClientAccount, ClientMemory } from '../../connections/client-memory.ts'
 import { isRequestLate, LINGER_MS } from '../../connections/request-timeout.ts'
 import type { Room } from '../../connections/room-queue.ts'
@@ -23,7 +25,7 @@ import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import { rethrowIfFatal } from '../../requests/error-boundary.ts'
-import { ABANDONED, type RefusableClient, type WorkTicket } from '../../requests/work-limit.ts'
+import type { RefusableClient, WorkTicket } from '../../requests/work-limit.ts'
 import { errorResponse } from './error-response.ts'
 import { RequestParser } from './wire/parser.ts'
 import type { HttpRequest } from './wire/request.ts'
@@ -169,6 +171,10 @@ export class HttpConnection implements FlowConnection, ResponseSink, RefusableCl
   /** Whether the client has closed its side of the connection. */
   get gone(): boolean {
     return this.#inputEnded || this.#state === 'closed'
+  }
+
+  hasGivenUp(): boolean {
+    return this.#flow.abandonment.hasGivenUp()
   }
 
   get isClosed(): boolean {
@@ -420,7 +426,7 @@ export class HttpConnection implements FlowConnection, ResponseSink, RefusableCl
         this.#flow.yield()
         return
       }
-      if (this.#state !== 'serving' && this.#flow.abandonment.hasGivenUp()) {
+      if (this.#state !== 'serving' && this.#flow.abandonment.isInputAbandoned) {
         this.#endWith(ABANDONED)
         return
       }

@@ -250,6 +250,10 @@ export class Exchange implements Requester {
     return this.#connection.gone
   }
 
+  hasGivenUp(): boolean {
+    return this.#connection.hasGivenUp()
+  }
+
   /**
    * The reservation of client memory for this request. It is released when the response has been
    * sent.

@@ -14,6 +14,7 @@ import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { isSameMachine } from '../../access/index.ts'
 import { HALF_CLOSE_MS } from '../../cache/options.ts'
+import { ABANDONED } from '../../cache/requester.ts'
 import type { CommandContext } from '../../commands/command-context.ts'
 import type { WaitEnd } from '../../commands/execute/blocked-command.ts'
 import { Dispatcher } from '../../commands/execute/dispatcher.ts'
@@ -33,7 +34,7 @@ import { formatAddress } from '../../lib/address.ts'
 import { buffers } from '../../lib/buffer-pool.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
-import { ABANDONED, type WorkTicket } from '../../requests/work-limit.ts'
+import type { WorkTicket } from '../../requests/work-limit.ts'
 import { HeldReplies } from './held-replies.ts'
 import { movingAddressFor } from './moving-address.ts'
 import type { ParsedBatch } from './parsed-batch.ts'
@@ -200,6 +201,14 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   get ended(): boolean {
     return this.#state === 'ended' || this.#state === 'closed'
+  }
+
+  get wantsReplies(): boolean {
+    return this.#dispatcher.wantsReplies
+  }
+
+  hasGivenUp(): boolean {
+    return this.#flow.abandonment.hasGivenUp()
   }
 
   get queued(): number {
@@ -673,7 +682,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
       this.#state === 'open' && (this.#commandWaiting || source.pendingBytes + this.#flow.waiting.bytes > 0)
     // The work limit reports a wait in its queues, but not one behind the client's own commands.
     if (this.ticket.isDelayed && !this.ticket.isWaiting) this.#reportWait()
-    if (hasInput && this.#flow.abandonment.hasGivenUp()) this.#refuse(`TRYAGAIN ${ABANDONED.message}`)
+    if (hasInput && this.#flow.abandonment.isInputAbandoned) this.#refuse(`TRYAGAIN ${ABANDONED.message}`)
     while (!this.#flow.yielded && !this.#throttled && this.#state === 'open') {
       if (this.#heldMessages.length > 0 && dispatcher.idle) this.#sendHeldMessages()
       if (!this.#commandWaiting && this.#executeBatch()) {

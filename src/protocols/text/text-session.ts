@@ -8,10 +8,12 @@
  * a connection, it first closes only its own side and ignores further input for a moment. Closing
  * both sides at once would reset the connection, and the client could lose the last response.
  */
+
 import type { Socket } from 'node:net'
 import { type AccessControl, DEFAULT_USER } from '../../access/index.ts'
 import type { Cache, Scan, ScanPage } from '../../cache/cache.ts'
 import { Op, Operation, type Outcome, type Requester } from '../../cache/operation.ts'
+import { ABANDONED } from '../../cache/requester.ts'
 import { ClientLogin, type Grant } from '../../connections/client-login.ts'
 import type { ClientAccount, ClientMemory } from '../../connections/client-memory.ts'
 import { requestDeadlineMs } from '../../connections/request-timeout.ts'
@@ -28,7 +30,6 @@ import { Timing } from '../../model/timing.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
 import { ErrorBoundary } from '../../requests/error-boundary.ts'
 import type { UserCache } from '../../requests/user-cache.ts'
-import { ABANDONED } from '../../requests/work-limit.ts'
 import { TextCommand } from './command-parser.ts'
 import { appendEscaped, appendJson } from './escape.ts'
 import { LineReader } from './line-reader.ts'
@@ -152,6 +153,10 @@ export class TextSession implements FlowConnection, Requester {
   /** Whether the client has closed its side. */
   get gone(): boolean {
     return this.#inputEnded
+  }
+
+  hasGivenUp(): boolean {
+    return this.#flow.abandonment.hasGivenUp()
   }
 
   get #cache(): UserCache {
@@ -317,7 +322,7 @@ export class TextSession implements FlowConnection, Requester {
     if (!continues) this.#flow.slice.begin(this.#sinceMs)
     let more = false
     while (!more && this.#state === 'open' && !this.#stopped) {
-      if (this.#reader.hasInput && this.#flow.abandonment.hasGivenUp()) {
+      if (this.#reader.hasInput && this.#flow.abandonment.isInputAbandoned) {
         this.#fail(ABANDONED)
         this.#state = 'ending'
         break

@@ -1,10 +1,12 @@
 /** Writes that wait for a primary, and writes that are repeated after their response was lost. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, Op, type Operation } from '../../../src/cache/operation.ts'
 import { HALF_CLOSE_MS } from '../../../src/cache/options.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { type Asked, ask, askTransaction, deleteOf, getOf, operationOf, setOf } from '../../support/operations.ts'
+import { FakeRequester } from '../../support/requester.ts'
 import { CacheCluster, NAMES } from '../cache-cluster.ts'
 
 const test = suite('waiting and repeated writes')
@@ -78,7 +80,7 @@ test('a write that has waited takes effect when it is executed, whatever was wri
 test('a write is not executed after its client has disconnected', () => {
   const scene = new Scene()
   const operation = setOf('k', 'first')
-  const requester = { gone: false }
+  const requester = new FakeRequester()
   operation.requester = requester
   const first = scene.ask('a', operation)
   requester.gone = true

@@ -2,6 +2,7 @@
  * Operations of one caller for a slot of another member travel together. They are executed in
  * order, also while the slot is transferred and links break.
  */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, Op, type Operation, operationRow } from '../../../src/cache/operation.ts'
@@ -11,6 +12,7 @@ import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { type Asked, type Change, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { OrderedCaller } from '../../support/ordered-caller.ts'
+import { FakeRequester } from '../../support/requester.ts'
 import { rounds } from '../../support/rounds.ts'
 import { CacheCluster } from '../cache-cluster.ts'
 import { term } from '../trio.ts'
@@ -129,7 +131,7 @@ test('the operations of a client that has gone are not sent after a long wait, b
   ] as const) {
     const all = cluster()
     all.network.failing.set('b', 'unreachable')
-    const requester = { gone: true }
+    const requester = new FakeRequester(true)
     const caller = new OrderedCaller(['1', '2', '3'].map((value) => setOf('k', value, { requester })))
     caller.ask(all.cache('a'), 3)
     all.clock.advance(waitMs)

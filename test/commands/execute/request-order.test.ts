@@ -24,7 +24,7 @@ function scene(size: number) {
       sent.push(operation)
     },
   } as unknown as Cache
-  const order = new RequestOrder({ cache, clock: new FakeClock(), server: { pause: null } })
+  const order = new RequestOrder({ cache, clock: new FakeClock(), server: { pause: null }, hasGivenUp: () => false })
   const command = (...operations: Operation[]): void => {
     order.begin(
       {
@@ -75,7 +75,7 @@ test('waiting requests continue in the request queue once their time slice is ov
       }
     },
   } as unknown as Cache
-  const order = new RequestOrder({ cache, clock, server: { pause: null } })
+  const order = new RequestOrder({ cache, clock, server: { pause: null }, hasGivenUp: () => false })
   for (const count of [1, 3]) {
     const command = {
       room: {},

@@ -47,6 +47,7 @@ export class Speaker {
       server: { clock: this.clock },
       control: this.#control,
       room: null,
+      hasGivenUp: () => this.#session.gone === true,
     } as unknown as Call['session']
   }
 

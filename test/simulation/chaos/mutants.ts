@@ -49,6 +49,12 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'power-cut.test.ts',
     test: 'a store of 3 keeps every acknowledged write',
   },
+  'silent-client-gives-up': {
+    consequence: 'a client with CLIENT REPLY OFF loses its waiting writes when it closes',
+    rewrites: [{ file: 'protocols/resp/connection.ts', find: 'this.#dispatcher.wantsReplies', replace: 'true' }],
+    file: '../protocols/overload.test.ts',
+    test: 'a client that has turned its replies off keeps its input',
+  },
   'flush-before-log': {
     consequence: 'flushed keys return after all processes were killed',
     rewrites: [

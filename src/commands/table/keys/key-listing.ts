@@ -7,7 +7,7 @@
  */
 import type { User } from '../../../access/index.ts'
 import type { ScanQuery } from '../../../cache/cache.ts'
-import { clientGone } from '../../../cache/response-room.ts'
+import { ABANDONED, isAbandoned } from '../../../cache/requester.ts'
 import { showAsJson } from '../../../collections/index.ts'
 import { type Bytes, ByteWriter } from '../../../lib/bytes.ts'
 import { forEachInSlices } from '../../../lib/time-slice.ts'
@@ -18,11 +18,6 @@ import type { ReplyWriter } from '../../reply-writer.ts'
 import type { Call } from '../command.ts'
 
 const LINE_END = Buffer.from('\r\n', 'latin1')
-/**
- * A listing fails after this time if its client has closed its side of the connection. A shorter
- * one is completed, because a close looks like a half-close, after which the client still reads.
- */
-const ABANDONED_AFTER_MS = 500
 
 interface KeyWalkOptions {
   readonly query: ScanQuery
@@ -154,7 +149,7 @@ export function listKeys(
       }
       forEachInSlices(clock, page.entries, gather, () => {
         if (keys.more || keys.isUndecided || keys.refusal !== null || page.done) end(keys.refusal)
-        else if (session.gone && clock.now() - startMs >= ABANDONED_AFTER_MS) end(clientGone())
+        else if (isAbandoned({ requester: session }, clock.now() - startMs)) end(ABANDONED)
         else clock.soon(next)
       })
     })

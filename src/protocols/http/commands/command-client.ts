@@ -8,8 +8,10 @@
  * A transaction is executed as MULTI, its commands, and EXEC. An error before EXEC aborts the
  * transaction and becomes the response.
  */
+
 import { isSameMachine, type User } from '../../../access/index.ts'
 import type { AckMode } from '../../../cache/operation.ts'
+import { ABANDONED } from '../../../cache/requester.ts'
 import { type Arguments, argumentsOf } from '../../../commands/arguments.ts'
 import type { CommandContext } from '../../../commands/command-context.ts'
 import { Dispatcher } from '../../../commands/execute/dispatcher.ts'
@@ -22,7 +24,7 @@ import type { Room } from '../../../connections/room-queue.ts'
 import { formatAddress } from '../../../lib/address.ts'
 import { TimeSlice } from '../../../lib/time-slice.ts'
 import type { CacheError } from '../../../model/errors.ts'
-import { ABANDONED, PORTION_KEYS, type WorkTicket } from '../../../requests/work-limit.ts'
+import { PORTION_KEYS, type WorkTicket } from '../../../requests/work-limit.ts'
 import type { HttpConnection } from '../connection.ts'
 import type { Exchange } from '../exchange.ts'
 import { maxElements } from '../json/json-pairs.ts'
@@ -178,6 +180,7 @@ export class CommandClient implements Output {
       multi: () => this.#dispatcher.multi(),
       exec: () => this.#dispatcher.exec(),
       fail: (error) => this.#connection.fail(error),
+      hasGivenUp: () => this.#connection.hasGivenUp(),
       get inTransaction() {
         return client.#dispatcher.inTransaction
       },

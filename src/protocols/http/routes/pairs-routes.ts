@@ -6,7 +6,7 @@
 import type { SetManyResult, SetRequest } from '../../../cache/cache.ts'
 import { ExpiryMode, Flag, Op } from '../../../cache/operation.ts'
 import { run } from '../../../cache/promises.ts'
-import { clientGone } from '../../../cache/response-room.ts'
+import { ABANDONED } from '../../../cache/requester.ts'
 import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Entry } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
@@ -223,7 +223,7 @@ function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
 function readAndSet(exchange: Exchange, reader: PairReader, tags: Buffer | null): void {
   const { boundary, connection, context } = exchange
   if (reader.read()) setPairs(exchange, reader.requests, tags)
-  else if (connection.isClosed) throw clientGone()
+  else if (connection.isClosed) throw ABANDONED
   else context.clock.queue.add(boundary.around(() => readAndSet(exchange, reader, tags)))
 }
 

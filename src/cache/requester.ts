@@ -1,0 +1,38 @@
+/**
+ * Requester: the client of a request, and the one rule for dropping a request because its client
+ * has given up. Such a client may have written newer values on another connection.
+ *
+ * Each place where a request waits calls `isAbandoned` afterwards, and fails the request with
+ * `ABANDONED`. `connections/abandonment.ts` finds out what the close of a socket means.
+ */
+import { CacheError } from '../model/errors.ts'
+import { HALF_CLOSE_MS } from './options.ts'
+
+/** One error object for all requests, because creating a stack trace is expensive. */
+export const ABANDONED: CacheError = new CacheError(
+  'TRY_AGAIN',
+  'the client closed its connection while requests were waiting: the remaining ones were not executed',
+)
+
+export interface Requester {
+  /**
+   * Whether the client has closed its side, or its deadline has passed. That ends a wait for other
+   * clients, such as that of BLPOP. It is no reason to drop a request.
+   */
+  readonly gone: boolean
+  /** Whether the client no longer wants its requests executed. Call `isAbandoned` instead. */
+  hasGivenUp(): boolean
+  /**
+   * True if the client calls `Cluster.sync` after its last write, so that the individual writes
+   * need not wait for the disk.
+   */
+  readonly syncsLater?: boolean
+}
+
+/** Whether a request must be dropped after a wait of `waitedMs`. */
+export function isAbandoned(
+  { requester }: { readonly requester: Pick<Requester, 'hasGivenUp'> | null },
+  waitedMs: number,
+): boolean {
+  return waitedMs >= HALF_CLOSE_MS && requester?.hasGivenUp() === true
+}
