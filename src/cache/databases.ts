@@ -34,6 +34,7 @@ import type { ClusterCache } from './cluster-cache.ts'
 import type { BatchResponses } from './execute/batch-runner.ts'
 import type { OperationCheck } from './execute/operation-check.ts'
 import { LocalDatabase } from './local-database.ts'
+import type { PartedRequest } from './locks/parts.ts'
 import { executeMany, type Failure, operationsOf, worstOf } from './many-operations.ts'
 import {
   AckMode,
@@ -165,6 +166,10 @@ export class Database implements Cache {
       },
       unit,
     )
+  }
+
+  executeParts(request: PartedRequest): boolean {
+    return this.#cache.executeParts(request)
   }
 
   handleAtomic(handler: AtomicHandler): void {

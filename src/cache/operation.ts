@@ -185,6 +185,8 @@ export const Flag = flags('Flag', {
   KeepTags: 256,
   /** A DESCRIBE also returns an entry whose value is the list of the key's tags. */
   WantTags: 512,
+  /** A read also returns `Outcome.changedAgoUs`. */
+  WantChange: 1024,
 })
 export type Flags = BitsOf<'Flag'>
 
@@ -499,6 +501,11 @@ export interface Outcome {
   readonly usage: Usage | null
   /** The token of the stampede lease, if an `Op.Lease` has obtained one. Otherwise `null`. */
   readonly token: Version | null
+  /**
+   * With `Flag.WantChange`: how long ago a write over several slots changed the key's slot, in µs
+   * (`locks/slot-changes.ts`). 0 if that was not recently.
+   */
+  readonly changedAgoUs: number
   /** Set only in a cross-slot transaction: the time used to check expiry, in ms since 1970. */
   readonly nowMs?: number
   /**
@@ -522,6 +529,7 @@ export class Result implements Outcome {
   requirementMet = false
   usage: Usage | null = null
   token: Version | null = null
+  changedAgoUs = 0
   ms = 0
   counter = 0
   writer = ''
@@ -536,6 +544,7 @@ export class Result implements Outcome {
     this.requirementMet = false
     this.usage = null
     this.token = null
+    this.changedAgoUs = 0
     this.ms = 0
     this.counter = 0
     this.writer = ''
@@ -590,6 +599,7 @@ export function copyOutcome(outcome: Outcome): Outcome {
     requirementMet,
     usage,
     token,
+    changedAgoUs: outcome.changedAgoUs,
     ms,
     counter,
     writer,

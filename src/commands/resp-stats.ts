@@ -20,7 +20,7 @@ export interface RespStats {
   readonly halfRequestKillsTotal: number
   /** Commands of cluster clients that were redirected to another member. */
   readonly redirectsTotal: number
-  /** Transactions that were executed slot by slot, so that other clients could see a part. */
+  /** Transactions over several slots that were not isolated. See `TransactionUnit.wasSplit`. */
   readonly splitTransactionsTotal: number
   readonly protocolErrorsTotal: number
   /** Pub/Sub messages delivered to subscribers of this member. */

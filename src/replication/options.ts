@@ -293,6 +293,11 @@ export const ACCEPT_WITHIN_MS = 1000
  */
 export const TAKE_BACK_MS = 2000
 /**
+ * How long a locked slot gets no new lock after it has held up a transfer. Lower: the slot may be
+ * locked again before the next offer. Higher: transactions wait longer if that offer fails.
+ */
+export const KEEP_UNLOCKED_MS = 400
+/**
  * Slots are transferred to a member in batches of this many: 128, or 16 in simulations with few
  * slots. Requests for a slot wait until its whole batch has been transferred. Higher: these
  * requests wait longer. Lower: moving all slots takes longer.

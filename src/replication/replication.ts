@@ -258,6 +258,10 @@ export class Replication {
     for (const slot of slots) this.#table.lockedSlots.add(slot)
   }
 
+  awaitsTransfer(slot: number): boolean {
+    return this.#transfer.awaits(slot)
+  }
+
   unlockSlots(slots: Iterable<number>): void {
     for (const slot of slots) this.#table.lockedSlots.delete(slot)
   }

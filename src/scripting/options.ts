@@ -10,13 +10,13 @@
  */
 export const MAX_BLOCKING_MS = 500
 /**
- * Limits the execution time of a script without keys, which runs in time slices. The limit is
+ * Limits the execution time of a script that runs in time slices. The limit is
  * `MAX_SLICED_MS` plus `MS_PER_KEY` for each key in the script's database, so that the script can
  * visit all keys. Time spent waiting for commands does not count.
  */
 export const MAX_SLICED_MS = 1500
 export const MS_PER_KEY = 0.25
-/** Limit for the total duration of a script without keys, including all waits. */
+/** Limit for the total duration of a script in time slices, including all waits. */
 export const MAX_TOTAL_MS = 600_000
 /**
  * Time limit for a script that lists the keys of an unsharded database. Higher: an endless script
@@ -48,7 +48,7 @@ export const MAX_UNCONFIRMED_MS = 5000
 /**
  * The lowest and highest allowed memory limit of one script. The limit covers the script's values,
  * arguments and reply. The same limit also applies to the combined memory growth of all running
- * scripts without keys.
+ * scripts in time slices.
  */
 export const MIN_MEMORY_BYTES = 32 * 1024 * 1024
 export const MAX_MEMORY_BYTES = 64 * 1024 * 1024
@@ -60,7 +60,7 @@ export const MEMORY_PER_REPLY_BYTE = 4
 /** The initial memory of a Lua instance. Must equal `INITIAL_MEMORY` in `lua/build.sh`. */
 export const INITIAL_BYTES = 2 * 1024 * 1024
 /**
- * Limit for the number of scripts without keys that run concurrently, because each needs its own
+ * Limit for the number of scripts in time slices that run concurrently, because each needs its own
  * Lua instance. A further script waits, unless its user has no such script running yet.
  */
 export const MAX_STARTED_SCRIPTS = 32

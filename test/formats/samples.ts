@@ -18,6 +18,7 @@ import {
   writeError,
   writeOutcome,
 } from '../../src/cache/remote/operation-messages.ts'
+import { PARTS, type PartsResponse } from '../../src/cache/remote/part-calls.ts'
 import type { RemoteRequest } from '../../src/cache/remote/remote-request.ts'
 import { NoRoomError } from '../../src/cache/response-room.ts'
 import { Arguments, argumentsOf } from '../../src/commands/arguments.ts'
@@ -99,8 +100,12 @@ function plain(value: unknown): unknown {
     return plain({ ...itemOf(value), tombstone: value.tombstone, expiresAtMs: value.expiresAtMs })
   if (value instanceof Operation)
     return plain({ ...itemOf(value), ...Object.fromEntries(OPERATION_FIELDS.map((name) => [name, value[name]])) })
+  if (value instanceof Map) return plain([...value])
   if (Array.isArray(value)) return value.map(plain)
-  const fields = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))
+  const isAbsent = (name: string, field: unknown): boolean => name === 'changedAgoUs' && field === 0
+  const fields = Object.entries(value)
+    .filter(([name, field]) => !isAbsent(name, field))
+    .sort(([a], [b]) => (a < b ? -1 : 1))
   return Object.fromEntries(fields.map(([name, field]) => [name, plain(field)]))
 }
 
@@ -183,6 +188,10 @@ const entry = (value: Entry): Sample =>
   )
 const outcome = (fields: Partial<Result>): Sample =>
   sample((out) => writeOutcome(out, Object.assign(new Result(), fields)), readOutcome)
+
+function partsResponse(response: PartsResponse): Sample {
+  return { encode: () => PARTS.response.encode(response), decode: PARTS.response.decode }
+}
 
 function request(kind: CallKind, ...operations: Operation[]): Sample {
   return { encode: () => encodeRequest(kind, operations, 1, 2, MS, 3), decode: (bytes) => decodeRequest(kind, bytes) }
@@ -428,6 +437,7 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
     usage: { memoryBytes: 4, idleMs: 5, frequency: 6 },
     token: { ...stamp(7), writer: 'b' },
   }),
+  'outcome with a change': outcome({ length: 2, changedAgoUs: 3 }),
   'outcome with an error': outcome({ error: 'BUSY', requirementMet: true }),
   error: sample(
     (out) => writeError(out, new CacheError('BUSY', 'why')),
@@ -450,6 +460,29 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
       }),
     decode: decodeFunction,
   },
+  parts: {
+    encode: () =>
+      PARTS.request.encode({
+        id: 'a 1',
+        slots: [2, 3],
+        waitMs: 4,
+        writes: true,
+        keepsLock: false,
+        ack: AckMode.All,
+        heardBytes: 5,
+        parts: [{ slot: 3, origin: 'client', noTouch: false, isRepeat: true, refusesValues: true, body: text('body') }],
+      }),
+    decode: PARTS.request.decode,
+  },
+  'results of parts': partsResponse({
+    results: [text('one'), text('two')],
+    error: new CacheError('NOT_CONFIRMED', 'why'),
+    isFull: true,
+    isDiskFailing: false,
+    sentBytes: 6,
+  }),
+  'refusal of parts': partsResponse({ moved: new Map([[TERM, [1, 2]]]) }),
+  'error of parts': partsResponse(new CacheError('NO_REPLICAS', 'why')),
   'function: commands': {
     encode: () => {
       const command = { args: argumentsOf([text('GET'), text('key')]), database: 1 } as atomic.UnitCommand

@@ -17,10 +17,12 @@ import { elementsOf, RawClient } from '../support/raw-resp.ts'
 import { until } from '../support/until.ts'
 import { isRead, nowUs, type Operation } from './history.ts'
 import { SCRIPTS, scriptCall } from './queue.ts'
+import { TWIN_COMMANDS, twinCalls, twinReply } from './twins.ts'
 
 const KEYS = 8
 const PAIR_KEYS = 48
 const QUEUES = 4
+const TWINS = 3
 const WAITING_CLIENTS = 4
 const PAUSE_MS = 5
 const QUEUE_PAUSE_MS = 25
@@ -75,6 +77,7 @@ export class Clients {
   readonly queues: readonly string[]
   readonly #ack: string
   readonly #keys: readonly string[]
+  readonly #twins = new Set<string>()
   readonly #history: Operation[] = []
   /** By key: the number of replies. */
   readonly #replies = new Map<string, number>()
@@ -103,11 +106,21 @@ export class Clients {
     }
   }
 
+  /** Begins to send requests for twins (`twins.ts`). A crash may separate those. */
+  addTwins(): void {
+    for (let i = 0; i < TWINS; i++) {
+      const twins = `${this.#keys[0]}-twins-${i}`
+      this.#twins.add(twins)
+      for (let client = 0; client < 2; client++)
+        this.#loops.push(this.#repeat(() => this.#send(twins, draw(TWIN_COMMANDS))))
+    }
+  }
+
   /** Waits for this many further replies for each key and queue. */
   async progress(replies: number): Promise<void> {
     const before = new Map(this.#replies)
     const further = (key: string): number => (this.#replies.get(key) ?? 0) - (before.get(key) ?? 0)
-    const keys = [...this.#keys, ...this.queues]
+    const keys = [...this.#keys, ...this.queues, ...this.#twins]
     await until(() => keys.every((key) => further(key) >= replies), `${replies} replies for each key`)
   }
 
@@ -158,7 +171,11 @@ export class Clients {
       repliedUs: 0,
     }
     this.#open.add(operation)
-    const reply = await this.#ask(member, COMMANDS[command]?.[1](key, argument) ?? scriptCall(command, key, argument))
+    const isTwins = this.#twins.has(key)
+    const calls = isTwins
+      ? twinCalls(command, key, argument)
+      : [COMMANDS[command]?.[1](key, argument) ?? scriptCall(command, key, argument)]
+    const reply = await this.#ask(member, calls)
     operation.repliedUs = nowUs()
     this.#open.delete(operation)
     if (reply === null) return
@@ -167,19 +184,23 @@ export class Clients {
       if (NOT_EXECUTED.has(reply) || isRead(operation)) return
       this.#unknown.push(operation)
     } else {
-      operation.reply = reply
+      operation.reply = isTwins ? twinReply(reply) : reply
       this.#replies.set(key, (this.#replies.get(key) ?? 0) + 1)
     }
     this.#history.push(operation)
   }
 
-  /** Returns the reply or the code of an error, and `null` if the command could not be sent. */
-  async #ask(member: Process, words: readonly string[]): Promise<string | null> {
+  /** Returns the last reply or the code of its error, and `null` if nothing could be sent. */
+  async #ask(member: Process, calls: readonly (readonly string[])[]): Promise<string | null> {
     const idle = this.#idle.get(member) ?? []
     this.#idle.set(member, idle)
     const connection = idle.pop() ?? (await this.#connect(member).catch(() => null))
     if (connection === null) return null
-    const reply = await connection.ask(...words).catch(() => null)
+    let reply: Buffer | null = null
+    for (const words of calls) {
+      reply = await connection.ask(...words).catch(() => null)
+      if (reply === null) break
+    }
     if (reply === null) {
       connection.close()
       return 'closed'

@@ -95,6 +95,7 @@ class Recording {
 }
 
 async function rollingRestart(recording: Recording): Promise<Operation[]> {
+  recording.clients.addTwins()
   for (const name of NAMES.toReversed()) await recording.restart(name, 'SIGTERM')
   await until(() => hasSlots(NAMES[0] as string), 'slots to return')
   await recording.settle()

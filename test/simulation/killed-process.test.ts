@@ -51,6 +51,7 @@ const WRITES: Readonly<Record<string, Case>> = {
 
 /** Sends the commands, and calls `then` in the instant of the last reply. Returns the replies. */
 function say(scene: Scene, via: Instance, commands: readonly Command[], then: () => void = () => {}): string[] {
+  for (const member of scene.members) commandsOf(member)
   const connection = new SimulatedConnection(commandsOf(via))
   const { replies } = connection
   connection.onReply = () => replies.length === commands.length && then()

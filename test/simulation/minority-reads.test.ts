@@ -20,8 +20,7 @@ const test = suite('simulation: reads without a majority')
 const NONE = Buffer.alloc(0)
 const EVERYTHING = { prefix: NONE, suffix: NONE, after: null, values: true }
 const CUT_MS = 15_000
-/** A request that locks several slots tries until its deadline. */
-const REFUSED = /^(\*\d )?-(CLUSTERDOWN|TRYAGAIN .*lock)/
+const REFUSED = /^(\*\d )?-CLUSTERDOWN/
 
 type Read = (cache: Cache, done: Done<unknown>, maxStaleMs?: number) => void
 

@@ -109,13 +109,14 @@ test('a split write is completed if its client leaves or is paused, but no later
     const [primary, forwarder] = scene.membersFor('n')
     const connection = scene.connect(forwarder)
     connection.commandsPerTurn = 1
+    scene.ask(connection, ['SET other 1'])
     scene.setRoundTrip(300)
-    connection.send(['SET n 1', 'MSET n 2 other 2', 'SET n 3'])
+    connection.send(['SET n 1', 'DEL n other', 'SET n 3'])
     scene.run.clock.advance(5)
     if (leaves) connection.close()
     else scene.ask(scene.connect(forwarder), ['CLIENT PAUSE 9000 WRITE'])
     scene.run.clock.advance(1000)
-    assert.equal(scene.ask(scene.connect(primary), ['MGET n other']), ['*2 $1 2 $1 2'])
+    assert.equal(scene.ask(scene.connect(primary), ['MGET n other']), ['*2 $-1 $-1'])
     scene.run.close()
   }
 })

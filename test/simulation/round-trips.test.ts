@@ -8,6 +8,9 @@ import { CALLERS, COUNT, pipelineOf, USES } from '../support/pipeline-uses.ts'
 const test = suite('simulation: round trips')
 
 const ROUND_TRIP_MS = 50
+/** The uses that write to several slots. Their callers share a few locks of 3 round trips each. */
+const LOCKING = /^(MSET|SADD queues)/
+const MOST_WITH_LOCKS = 12
 const UNSHARDED_USES = [
   ['MULTI', 'SET a# 1', 'PUBLISH changes a#', 'EXEC'],
   ["EVAL return(redis.call('PUBLISH','c','m')) 0"],
@@ -32,7 +35,8 @@ for (const [profile, at, most] of [
         [],
       )
       const trips = Math.floor((scene.run.clock.now() - startedMs) / ROUND_TRIP_MS)
-      assert.ok(trips <= most, `${trips} round trips for ${use.join(', ')}`)
+      const locks = profile !== 'store' && use.some((command) => LOCKING.test(command))
+      assert.ok(trips <= (locks ? MOST_WITH_LOCKS : most), `${trips} round trips for ${use.join(', ')}`)
     }
     scene.run.close()
   })

@@ -247,6 +247,10 @@ export class FakeCache implements Cache {
     assert.fail('transactions are not faked')
   }
 
+  executeParts(): boolean {
+    return assert.fail('transactions are not faked')
+  }
+
   handleAtomic(): void {}
 
   scanSlots(): void {
@@ -395,6 +399,7 @@ function outcomeOf(held: Held | undefined, fields: Pick<Outcome, 'existed' | 'wr
     requirementMet: false,
     usage: null,
     token: null,
+    changedAgoUs: 0,
     ...version,
     ...fields,
   }

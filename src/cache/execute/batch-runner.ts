@@ -94,7 +94,7 @@ export class BatchRunner {
   execute(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number {
     const { count, slot, valueStart, valueEnd } = batch
     const ownership = this.#context.ownership
-    if (ownership.fenced || ownership.hasLockedSlots || ownership.hasUnconfirmedSlots) return 0
+    if (ownership.fenced || ownership.hasUnconfirmedSlots) return 0
     // Give up early if this member cannot serve the first key. It then usually cannot serve the
     // other keys either.
     if (count === 0 || (batch.readsOnly && (valueStart[0] as number) >= 0)) return 0
@@ -106,6 +106,7 @@ export class BatchRunner {
     this.#written.writer = this.#context.name()
     if (batch.isUnit) return mayWrite && this.#setAll(batch, nowMs) ? count : 0
     this.#context.store.lookUpBatch(batch)
+    const { hasLockedSlots } = ownership
     let hits = 0
     let sets = 0
     let operations = 0
@@ -114,6 +115,7 @@ export class BatchRunner {
       const isPrimary = ownership.isPrimary(slot[i] as number)
       if (!isPrimary && i > 0 && !this.#mayReadCopy(batch, i, slot[i] as number)) break
       if (this.#router.hasQueue(slot[i] as number)) break
+      if (hasLockedSlots && isPrimary && !ownership.executes(slot[i] as number)) break
       let bytes = 0
       if ((valueStart[i] as number) >= 0) {
         if (!mayWrite || !this.#isGateOpen(batch, i) || !this.#set(batch, i, nowMs)) break
@@ -155,7 +157,7 @@ export class BatchRunner {
     store.lookUpBatch(batch)
     for (let i = 0; i < count; i++) {
       if (!this.#isGateOpen(batch, i)) return false
-      if (!ownership.isPrimary(slot[i] as number) || store.mayHaveLeases(slot[i] as number)) return false
+      if (!ownership.executes(slot[i] as number) || store.mayHaveLeases(slot[i] as number)) return false
       if (!ownership.copiesHaveSpace(slot[i] as number) || this.#router.hasQueue(slot[i] as number)) return false
     }
     return store.unit.run('undecided', () => {
@@ -163,6 +165,8 @@ export class BatchRunner {
         if (!this.#set(batch, i, nowMs)) return false
         store.unit.decide('admitted')
       }
+      const slots = slot.subarray(0, count)
+      if (slots.some((other) => other !== slot[0])) this.#operations.changes?.changed(slots)
       this.#counters.localTotal += count
       this.#counters.setsTotal += count
       return true

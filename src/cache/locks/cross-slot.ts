@@ -1,5 +1,6 @@
 /**
- * Transactions over several slots, by two-phase locking.
+ * Transactions over several slots that cannot be divided into parts (`parts.ts`), such as scripts
+ * and RENAME. They execute on copies of their entries, under two-phase locking.
  *
  * 1. The member that received the request asks the primaries of its keys, in the order of their
  * names, to lock the slots (`slot-locks.ts`). Because all members use this order, two transactions
@@ -12,6 +13,10 @@
  * execute commands on them speculatively, and the operations are executed again with the results
  * (`remote-collection.ts`).
  *
+ * A script that declares no keys finds them by running. The keys that it has used are locked in
+ * addition, and it is executed again. These locks are out of order, so they wait only briefly. If
+ * one is refused, the transaction starts again with all keys that it knows.
+ *
  * 3. The primaries get what was written, apply it and release the locks.
  *
  * No other request sees a state in between. If a lock is refused or expires, nothing has been
@@ -23,26 +28,31 @@ import type { ValueOf } from '../../lib/protobuf.ts'
 import { CacheError } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
 import type { Timing } from '../../model/timing.ts'
+import type { KeyFinding } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { unchangedError } from '../execute/executor.ts'
+import { isCutOff, writesRefused } from '../execute/operation-check.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
 import type { WriteGate } from '../execute/write-gate.ts'
 import { AckMode, type Requester } from '../operation.ts'
 import {
   CONFIRM_SHARE,
+  EXTEND_WAIT_MS,
   LOCK_MS,
+  MAX_FINDING_MS,
   MAX_LOCK_WAIT_MS,
   MAX_LOCKED_KEYS,
   MAX_WRITTEN_BYTES,
   TRANSACTION_RETRY_MS,
 } from '../options.ts'
 import type { Reply } from '../remote/call-parts.ts'
-import { LOCK, type LockedWrite, SPECULATE, UNLOCK } from '../remote/lock-calls.ts'
+import { EXTEND_LOCK, LOCK, type LockedWrite, SPECULATE, UNLOCK } from '../remote/lock-calls.ts'
 import { type CallDone, gather, MemberCalls } from '../remote/member-calls.ts'
 import type { ReplicaReads } from '../replica-reads.ts'
 import { isAbandoned } from '../requester.ts'
 import { type ResponseRoom, UNKNOWN_BYTES, whenRoom } from '../response-room.ts'
-import { LockedEntries, LockedRunner } from './locked-entries.ts'
+import { LockedEntries, LockedRunner, tooManyKeys } from './locked-entries.ts'
+import { type Primaries, primaryOf } from './primaries.ts'
 import type { RemoteCollection } from './remote-collection.ts'
 import { LARGE_VALUES, type LockResponse, type SlotLocks, tooLarge } from './slot-locks.ts'
 import { type LeaveQueue, TransactionQueues } from './transaction-queues.ts'
@@ -56,6 +66,8 @@ const WRITE_OVERHEAD_BYTES = 96
 export interface CrossSlotRequest {
   /** The keys that `run` may use. */
   readonly keys: readonly Buffer[]
+  /** If set, `run` may use further keys. */
+  readonly finding?: KeyFinding | undefined
   readonly ack: AckMode
   readonly requester: Requester | null
   /**
@@ -77,8 +89,10 @@ interface StartedRequest extends CrossSlotRequest {
 }
 
 interface Attempt {
-  readonly request: StartedRequest
+  request: StartedRequest
   readonly deadlineMs: number
+  /** When the first lock was granted, by `Clock.now`. */
+  firstLockedMs: number
   /**
    * When the transaction's first slot lock was granted or last renewed, by `Clock.now`. Locks
    * expire after `LOCK_MS`.
@@ -89,7 +103,7 @@ interface Attempt {
    * The keys of the transaction, grouped by the member name of their primary. The groups are in the
    * order in which the primaries are locked.
    */
-  readonly keys: readonly (readonly [name: string, keys: readonly Buffer[]])[]
+  readonly keys: [name: string, keys: Buffer[]][]
   readonly entries: LockedEntries
 }
 
@@ -100,27 +114,21 @@ export class CrossSlotTransactions {
   readonly #replicaReads: ReplicaReads
   readonly #calls: MemberCalls
   readonly #queues: TransactionQueues
-  /**
-   * The sequence number in the latest transaction ID. The sequence starts at the current time in
-   * ms, so that a restarted member does not reuse the IDs of its previous process.
-   */
-  #lastNumber: number
+  readonly #primaries: Primaries
 
-  constructor(context: Context, locks: SlotLocks, replicaReads: ReplicaReads, gate: WriteGate) {
+  constructor(context: Context, locks: SlotLocks, primaries: Primaries, replicaReads: ReplicaReads, gate: WriteGate) {
     this.#gate = gate
     this.#replicaReads = replicaReads
     this.#context = context
     this.#locks = locks
     this.#calls = new MemberCalls(context.calls)
     this.#queues = new TransactionQueues(context.clock)
-    this.#lastNumber = context.hybrid.physicalMs()
+    this.#primaries = primaries
   }
 
   run(request: CrossSlotRequest): void {
     if (request.keys.length > MAX_LOCKED_KEYS) {
-      request.done(
-        new CacheError('MESSAGE_TOO_LARGE', `a transaction over several slots may have ${MAX_LOCKED_KEYS} keys`),
-      )
+      request.done(tooManyKeys())
       return
     }
     request.timing?.wait('lock')
@@ -134,7 +142,11 @@ export class CrossSlotTransactions {
   }
 
   #attempt(request: StartedRequest, deadlineMs: number): void {
-    const { clock, forwardTimeoutMs, store } = this.#context
+    const { clock, forwardTimeoutMs, ownership, store } = this.#context
+    if (isCutOff(ownership) && request.keys.length > 0) {
+      request.done(writesRefused())
+      return
+    }
     if (clock.now() >= deadlineMs || isAbandoned(request, clock.now() - (deadlineMs - forwardTimeoutMs))) {
       request.done(
         new CacheError(
@@ -151,9 +163,11 @@ export class CrossSlotTransactions {
       return
     }
     const entries = new LockedEntries(store)
-    const id = `${this.#context.name()} ${++this.#lastNumber}`
-    const attempt: Attempt = { request, deadlineMs, lockedMs: 0, id, keys, entries }
-    this.#lock(attempt, 0, () => this.#execute(attempt, new LockedRunner(entries, this.#context)))
+    const nowMs = clock.now()
+    const id = this.#primaries.newLockId()
+    const attempt: Attempt = { request, deadlineMs, firstLockedMs: nowMs, lockedMs: nowMs, id, keys, entries }
+    const operations = new LockedRunner(entries, this.#context, request.finding !== undefined)
+    this.#lock(attempt, 0, () => this.#execute(attempt, operations))
   }
 
   /**
@@ -190,13 +204,60 @@ export class CrossSlotTransactions {
     // of their lifetime. It then fails instead of starting again, because a retry would be just as
     // slow.
     const isTooSlow = clock.now() - startedMs > LOCK_MS / 2 && clock.now() - attempt.lockedMs > LOCK_MS
-    if (isTooSlow && (entries.hasWrites || predicted.length > 0)) this.#abort(attempt, keys.length, tooSlow())
+    if (entries.hasTooManyKeys) this.#abort(attempt, keys.length, tooManyKeys())
+    else if (entries.unlockedKeys.size > 0) this.#lockMore(attempt, () => this.#execute(attempt, operations))
+    else if (predicted.length === 0 && request.finding?.isCancelled() === true) {
+      this.#unlockAll(attempt, keys.length)
+      done(null)
+    } else if (isTooSlow && (entries.hasWrites || predicted.length > 0)) this.#abort(attempt, keys.length, tooSlow())
     else if (predicted.length > 0 && clock.now() >= deadlineMs)
       this.#abort(attempt, keys.length, tooManySteps(forwardTimeoutMs))
     else if (predicted.length > 0) this.#speculate(attempt, predicted, () => this.#execute(attempt, operations))
     else if (entries.isDiskFailing && entries.hasWrites) this.#abort(attempt, keys.length, this.#gate.refusal())
     else if (entries.needsMissingMemory) this.#abort(attempt, keys.length, unchangedError('OUT_OF_MEMORY'))
     else this.#commit(attempt)
+  }
+
+  /** Locks the keys that the last execution has found. */
+  #lockMore(attempt: Attempt, done: () => void): void {
+    const { clock, name: self } = this.#context
+    const { id, entries, keys } = attempt
+    const found = [...entries.unlockedKeys.values()]
+    const request = { ...attempt.request, keys: attempt.request.keys.concat(found) }
+    attempt.request = request
+    if (keys.length === 0) {
+      // Nothing is locked yet, so the transaction can join the queue of its slots.
+      request.leaveQueue(false)
+      this.run(request)
+      return
+    }
+    const byPrimary = this.#byPrimary(found)
+    const isLate = clock.now() - attempt.firstLockedMs > MAX_FINDING_MS
+    if (byPrimary === null || isLate) {
+      this.#abort(attempt, keys.length, isLate ? tooManyRounds() : null)
+      return
+    }
+    request.timing?.wait('lock')
+    const ask = ([name, more]: Attempt['keys'][number], asked: (result: Reply<void>) => void): void => {
+      const held = keys.find(([other]) => other === name)
+      if (held === undefined) keys.push([name, more])
+      else held[1] = held[1].concat(more)
+      const locked: CallDone<LockResponse> = (_failure, reply) => {
+        if (reply === null || reply === 'refused' || reply instanceof CacheError) asked(reply ?? 'refused')
+        else asked(entries.addLocked(reply, more))
+      }
+      const call = { id, waitMs: EXTEND_WAIT_MS, ack: request.ack, keys: more }
+      if (name !== self()) this.#calls.call(name, held ? EXTEND_LOCK : LOCK, call, LOCK_MS / 2, locked, true)
+      else if (held) this.#locks.extend(call, (reply) => locked(null, reply))
+      else this.#locks.lock(call, (reply) => locked(null, reply))
+    }
+    gather(byPrimary, ask, (results) => {
+      if (results.some((result) => result !== undefined))
+        this.#abort(attempt, keys.length, results.find((result) => result instanceof CacheError) ?? null)
+      // A call without speculations only renews the locks.
+      else if (clock.now() - attempt.lockedMs > LOCK_MS / 4) this.#speculate(attempt, [], done)
+      else clock.soon(done)
+    })
   }
 
   /**
@@ -243,12 +304,8 @@ export class CrossSlotTransactions {
    * Groups the keys by their primary, and sorts the groups by member name. Returns `null` if the
    * slot of any key has no known primary.
    */
-  #byPrimary(keys: readonly Buffer[]): (readonly [string, Buffer[]])[] | null {
-    const { ownership, name } = this.#context
-    // `route` returns `null` for a slot that is locked on this member, so check `isPrimary` first.
-    const byName = Map.groupBy(keys, (key) =>
-      ownership.isPrimary(slotOf(key)) ? name() : (ownership.route(slotOf(key)) ?? ''),
-    )
+  #byPrimary(keys: readonly Buffer[]): Attempt['keys'] | null {
+    const byName = Map.groupBy(keys, (key) => primaryOf(this.#context, slotOf(key)) ?? '')
     return byName.has('') ? null : [...byName].sort(([a], [b]) => (a < b ? -1 : 1))
   }
 
@@ -272,7 +329,7 @@ export class CrossSlotTransactions {
       } else if (reply instanceof CacheError) {
         this.#abort(attempt, i, reply)
       } else {
-        if (i === 0) attempt.lockedMs = this.#context.clock.now()
+        if (i === 0) attempt.firstLockedMs = attempt.lockedMs = this.#context.clock.now()
         attempt.entries.addLocked(reply, keys)
         this.#lock(attempt, i + 1, done)
       }
@@ -376,6 +433,13 @@ function tooSlow(): CacheError {
   return new CacheError(
     'TRY_AGAIN',
     `keys of several slots are locked for ${LOCK_MS} ms, which was too short: nothing was written. ${LARGE_VALUES}`,
+  )
+}
+
+function tooManyRounds(): CacheError {
+  return new CacheError(
+    'MESSAGE_TOO_LARGE',
+    `the keys of the script were not found within ${MAX_FINDING_MS} ms: nothing was written. Declare them in KEYS`,
   )
 }
 

@@ -3,11 +3,11 @@
  *
  * `LockedEntries` takes the place of the store and of replication for an `OperationRunner`: reads
  * find the entries that the primaries have sent, and writes stay here until the primaries get them
- * with the release of their locks. Only the keys that the transaction has declared can be used. A
- * large collection stays at its primary and is represented here by a placeholder
- * (`remote-collection.ts`). Writes to it are recorded as deltas. A transaction with placeholders is
- * executed several times. Each execution, called a round, starts from the entries as they were
- * locked.
+ * with the release of their locks. Only locked keys can be used. A script that declares none sees
+ * any other key as missing, and is executed again once that key is locked too. A large collection
+ * stays at its primary and is represented here by a placeholder (`remote-collection.ts`). Writes to
+ * it are recorded as deltas. A transaction with placeholders is executed several times. Each
+ * execution, called a round, starts from the entries as they were locked.
  */
 
 import { NO_BYTES } from '../../lib/bytes.ts'
@@ -22,8 +22,9 @@ import type { EntryInfo, Store } from '../../store/index.ts'
 import type { Context } from '../context.ts'
 import { OperationRunner, type Writes } from '../execute/operation-runner.ts'
 import { Flag, Op, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
-import { LOCK_MS } from '../options.ts'
+import { LOCK_MS, MAX_LOCKED_KEYS } from '../options.ts'
 import type { Locked, LockedWrite } from '../remote/lock-calls.ts'
+import { keysOf } from '../remote/remote-request.ts'
 import { RemoteCollection, RemoteCommands } from './remote-collection.ts'
 
 /** The estimated memory of an entry in addition to its key and value, for `Op.Describe`. */
@@ -77,6 +78,8 @@ export class LockedEntries
    * brain.
    */
   idleKeys: Buffer[] = []
+  /** The keys that the current execution has used although they are not locked, by their names. */
+  readonly unlockedKeys = new Map<string, Buffer>()
   #hasLeases = false
   /** The time against which the transaction's current execution checks expiry, in ms since 1970. */
   nowMs = 0
@@ -152,6 +155,7 @@ export class LockedEntries
     this.#entries.clear()
     this.#written.clear()
     this.idleKeys = []
+    this.unlockedKeys.clear()
     this.commands.beginRound()
     for (const collection of this.#remote.values()) collection.beginRound()
     for (const [name, entry] of this.#locked) {
@@ -162,6 +166,19 @@ export class LockedEntries
 
   isDeclared({ key, keyStart, keyEnd }: Operation): boolean {
     return this.#keys.has(key.toString('latin1', keyStart, keyEnd))
+  }
+
+  /** Whether the locked keys and `unlockedKeys` are more than a transaction may have. */
+  get hasTooManyKeys(): boolean {
+    return this.#keys.size + this.unlockedKeys.size > MAX_LOCKED_KEYS
+  }
+
+  /** Adds the keys of an operation to `unlockedKeys`, unless they are locked. */
+  noteKeys(operation: Operation): void {
+    for (const key of keysOf(operation)) {
+      const name = key.toString('latin1')
+      if (!this.#keys.has(name)) this.unlockedKeys.getOrInsertComputed(name, () => Buffer.from(key))
+    }
   }
 
   /**
@@ -242,17 +259,25 @@ export class LockedEntries
   }
 }
 
-/** Executes operations on locked entries. Throws `CROSS_SLOT` for a key that was not declared. */
+/**
+ * Executes operations on locked entries. Throws `CROSS_SLOT` for a key that was not declared,
+ * unless the transaction `findsKeys`.
+ */
 export class LockedRunner extends OperationRunner {
   readonly #entries: LockedEntries
+  readonly #findsKeys: boolean
 
-  constructor(entries: LockedEntries, { hybrid, name, limits }: Context) {
+  constructor(entries: LockedEntries, { hybrid, name, limits }: Context, findsKeys: boolean) {
     super(entries, entries, hybrid, name, limits.maxValueBytes, undefined, entries.commands)
     this.#entries = entries
+    this.#findsKeys = findsKeys
   }
 
   override run(operation: Operation, slot: number): Outcome {
-    if (!this.#entries.isDeclared(operation))
+    if (this.#findsKeys) {
+      this.#entries.noteKeys(operation)
+      if (this.#entries.hasTooManyKeys) throw tooManyKeys()
+    } else if (!this.#entries.isDeclared(operation))
       throw new CacheError('CROSS_SLOT', 'a transaction over several slots can only use the keys that it names')
     const remote = needsItems(operation) ? this.#entries.remoteAt(operation) : undefined
     if (remote === undefined) return Object.assign(super.run(operation, slot), { nowMs: this.nowMs() })
@@ -266,6 +291,13 @@ export class LockedRunner extends OperationRunner {
   protected override nowMs(): number {
     return this.#entries.nowMs
   }
+}
+
+export function tooManyKeys(): CacheError {
+  return new CacheError(
+    'MESSAGE_TOO_LARGE',
+    `a script or command over several slots may use ${MAX_LOCKED_KEYS} keys: nothing was written`,
+  )
 }
 
 /** Whether the operation returns or copies a whole collection. */

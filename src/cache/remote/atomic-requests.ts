@@ -80,10 +80,11 @@ export function decodeFunction(bytes: Buffer): FunctionCall {
   return stores === 2 ? { ...call, isReadOnly: true } : call
 }
 
-/** Runs a request as one atomic unit, and checks its operations before it executes them. */
+/** Runs a request as one atomic unit, and checks its operations. Counts them unless `isRepeat`. */
 export type RunUnit = (
   operations: OperationRunner,
   request: Pick<AtomicRequest, 'origin' | 'stores' | 'run'>,
+  isRepeat?: boolean,
 ) => Promise<void> | void
 
 export class AtomicRequests {

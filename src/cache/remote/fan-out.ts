@@ -12,7 +12,7 @@
  */
 
 import { CacheError, type Done } from '../../model/errors.ts'
-import { SLOT_COUNT } from '../../model/slot.ts'
+import { SLOT_COUNT, UNSHARDED_SLOT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../context.ts'
 import { isCutOff, writesRefused } from '../execute/operation-check.ts'
@@ -112,7 +112,9 @@ export class FanOut {
     const byPrimary = new Map<string, SlotSet>()
     const empty = (): SlotSet => new SlotSet()
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const route = ownership.route(slot)
+      // Transactions may keep some slot locked all the time, and a question need not wait for them.
+      // Only a paused script or a backup locks the unsharded slot.
+      const route = ownership.route(slot) ?? (slot !== UNSHARDED_SLOT && ownership.acceptsWrites(slot) ? 'here' : null)
       if (route !== null) byPrimary.getOrInsertComputed(route, empty).add(slot)
     }
     const shares = Array.from(byPrimary, ([route, slots]): Share => {

@@ -82,6 +82,7 @@ const locked: Codec<Locked> = {
 }
 
 export const LOCK = call(CallKind.LOCK, codecOf(proto.LockRequest), reply(locked))
+export const EXTEND_LOCK = { ...LOCK, kind: CallKind.EXTEND_LOCK }
 
 /**
  * Asks the primary to execute `commands` speculatively on a collection. The primary first replays

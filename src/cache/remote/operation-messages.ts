@@ -282,6 +282,11 @@ const HAS_USAGE = 16
 const HAS_COUNT = 32
 const HAS_TOKEN = 64
 const REQUIREMENT_MET = 128
+/**
+ * A bit in the length of an encoded outcome, set if `changedAgoUs` follows. Only the response to an
+ * operation with `Flag.WantChange` can have it.
+ */
+const HAS_CHANGE = 2 ** 31
 /** The encoding of a `Usage.frequency` of `null`. */
 const NOT_TRACKED = -1
 
@@ -290,7 +295,8 @@ const NOT_TRACKED = -1
  * `ResponseStatus.Done`. The response to a transaction has one for each executed operation, after
  * that operation's index.
  *
- *     u8 flags | [8: text error] | u32 length | stamp | text writer | [32: u32 count]
+ *     u8 flags | [8: text error] | u32 length | [its top bit: u32 µs since the change]
+ *     | stamp | text writer | [32: u32 count]
  *     | [16: u32 bytes | f64 idle ms | f64 frequency] | [64: stamp | text: token] | [4: entry]
  */
 export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
@@ -306,7 +312,9 @@ export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
       (requirementMet ? REQUIREMENT_MET : 0),
   )
   if (error !== null) writer.text(error)
-  encodeStamp(writer.u32(length), outcome).text(author)
+  if (outcome.changedAgoUs > 0) writer.u32(length + HAS_CHANGE).u32(outcome.changedAgoUs)
+  else writer.u32(length)
+  encodeStamp(writer, outcome).text(author)
   if (count !== 0) writer.u32(count)
   if (usage !== null)
     writer
@@ -323,7 +331,9 @@ export function readOutcome(reader: ByteReader, into: Result = new Result()): Ou
   into.existed = (bits & EXISTED) !== 0
   into.written = (bits & WRITTEN) !== 0
   into.error = (bits & FAILED) !== 0 ? errorCode(reader.text()) : null
-  into.length = reader.u32()
+  const length = reader.u32()
+  into.length = length < HAS_CHANGE ? length : length - HAS_CHANGE
+  into.changedAgoUs = length < HAS_CHANGE ? 0 : reader.u32()
   readVersion(reader, into)
   into.requirementMet = (bits & REQUIREMENT_MET) !== 0
   into.count = (bits & HAS_COUNT) !== 0 ? reader.u32() : 0

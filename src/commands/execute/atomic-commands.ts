@@ -330,7 +330,7 @@ function bytesOf(replies: readonly Buffer[]): number {
   return replies.reduce((sum, { length }) => sum + length, 0)
 }
 
-function mayWrite({ command, script }: UnitCommand): boolean {
+export function mayWrite({ command, script }: UnitCommand): boolean {
   return script === undefined ? command.writes : !script.readOnly
 }
 
@@ -346,7 +346,7 @@ function keysOf({ command, args }: Pick<UnitCommand, 'command' | 'args'>): Buffe
  * COPY, the list includes the destination key in the other database. For a script without keys, it
  * holds one empty key, which routes the script to the slot of its database.
  */
-function storedKeysOf(one: UnitCommand): Buffer[] {
+export function storedKeysOf(one: UnitCommand): Buffer[] {
   const keys = keysOf(one).map((key) => storedKey(one.database, key))
   if (keys.length === 0 && one.script !== undefined) return [storedKey(one.database, NO_BYTES)]
   const { action, name } = one.command

@@ -56,6 +56,7 @@ export class InFlightRequest implements OrderedCommand {
   args: Arguments = NO_ARGUMENTS
   silent = false
   lane: Lane | null = null
+  mayRepeat = false
   moreLanes: Lane[] | null = null
   /** The memory of the arguments that the command keeps until it has finished. */
   bytes = 0

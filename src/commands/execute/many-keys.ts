@@ -2,14 +2,18 @@
  * Executes a command that has one operation for each of its keys, such as MGET or DEL.
  *
  * If the command is atomic or its database is unsharded, the operations run as one transaction. So
- * do the writes of a single member. Otherwise the writes to each slot are applied atomically, and
- * reads run in parallel.
+ * do the writes of a single member. Otherwise MSET locks its slots (`slot-parts.ts`), and DEL is
+ * applied slot by slot. Reads run in parallel, and are repeated with locks if they may have seen
+ * half of a write (`cache/locks/slot-changes.ts`).
  */
+import type { PartedRequest } from '../../cache/locks/parts.ts'
+import { ReadCheck } from '../../cache/locks/slot-changes.ts'
 import { beginEach, executeMany, worstOf } from '../../cache/many-operations.ts'
-import { copyOutcome, type OnOutcome, Op, type Operation, type Outcome } from '../../cache/operation.ts'
+import { copyOutcome, Flag, type OnOutcome, Op, type Operation, type Outcome } from '../../cache/operation.ts'
 import { SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
+import { NO_BYTES } from '../../lib/bytes.ts'
 import { afterPartialEffect, type CacheError } from '../../model/errors.ts'
-import { isSharded } from '../../model/slot.ts'
+import { isSharded, slotIn } from '../../model/slot.ts'
 import { storedKey } from '../../model/stored-key.ts'
 import type { Arguments } from '../arguments.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
@@ -17,11 +21,12 @@ import type { Session } from '../session/session.ts'
 import type { DeferredReply, ManyOperations, SavedOutcome } from '../table/command.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 import { errorText, outcomeBytes, replyTooLarge } from '../table/outcome-reply.ts'
-import type { AtomicCommands } from './atomic-commands.ts'
+import { type AtomicCommands, slotOfCommand } from './atomic-commands.ts'
 import { CommandReply } from './command-reply.ts'
 import type { KeyBatch } from './key-batch.ts'
 import { isLong, LongCommand } from './long-command.ts'
 import { adaptTo } from './pipeline.ts'
+import { type Repeat, SlotParts } from './slot-parts.ts'
 
 export interface ManyKeysContext {
   /**
@@ -37,10 +42,20 @@ export interface ManyKeysContext {
   readonly atomic: AtomicCommands
 }
 
+/** Gets a function that writes the reply of a command. */
+type KeysDone = (write: (reply: ReplyWriter) => void) => void
+
+/** What a part of a long command needs to know about the whole. */
+interface Whole {
+  /** True if an earlier part has changed a key. */
+  readonly hasWritten: boolean
+  /** The check of all parts. The caller repeats the whole command if it fails. */
+  readonly check: ReadCheck | null
+}
+
 /**
  * `executed` is the number of leading keys to skip, because the fast path (`KeyBatch`) has already
- * read them. `done` gets a function that writes the reply. `hasWritten` is true if these keys are a
- * part of a long command, and an earlier part has changed a key.
+ * read them. `whole` is set if these keys are a part of a long command.
  */
 export function executeKeys(
   session: Session,
@@ -48,21 +63,31 @@ export function executeKeys(
   command: ResolvedCommand,
   args: Arguments,
   executed: number,
-  done: (write: (reply: ReplyWriter) => void) => void,
-  hasWritten: boolean = false,
+  done: KeysDone,
+  whole: Whole | null = null,
 ): void {
-  const { cache, order, boundary } = session
+  const { cache, order, boundary, room, timing } = session
   const { writes } = command
   const action = command.action as ManyOperations
+  if (needsLocks(session, command, args)) {
+    order.expect(1)
+    order.inParts(lockedRequest(session, null, maxManyBytes, command, args, done))
+    return
+  }
+  const check = whole === null ? checkOf(session, command, args) : whole.check
   const batched = executed > 0 ? keyBatch.takeValues() : undefined
   let held = executed > 0 ? keyBatch.heldBytes : 0
   const operations = action.prepare(args, cache.limits).slice(executed)
-  for (const operation of operations) adaptTo(session, operation, writes, cache)
+  for (const operation of operations) {
+    adaptTo(session, operation, writes, cache)
+    if (check !== null) operation.flags |= Flag.WantChange
+  }
   const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
   const isUnit = action.atomic || !isSharded(cache.database) || (writes && operations.length > 1 && cache.cluster.alone)
-  let isPartial = hasWritten
+  let isPartial = whole?.hasWritten === true
   const save = (index: number, outcome: Outcome): void => {
     isPartial ||= outcome.written && !isUnit
+    check?.saw(outcome)
     if (order.isClosed || held > maxManyBytes) return
     try {
       held += outcomeBytes(outcome)
@@ -74,6 +99,10 @@ export function executeKeys(
   }
   const finish = (error: CacheError | null): void => {
     try {
+      if (whole === null && error === null && held <= maxManyBytes && check?.mustRepeat && !order.isClosed) {
+        cache.executeParts(lockedRequest(session, { room, timing }, maxManyBytes, command, args, done))
+        return
+      }
       done((reply) => {
         session.answering = command
         if (held > maxManyBytes) reply.error(replyTooLarge(maxManyBytes))
@@ -89,9 +118,44 @@ export function executeKeys(
     order.transact(operations, save, finish)
   } else if (writes) executeBySlot(session, operations, save, finish)
   else {
-    order.expect(operations.length)
+    order.expect(operations.length, check !== null)
+    for (let at = 1; check !== null && at <= executed; at++)
+      order.keepFromWrites(slotIn(cache.database, args.buffer, args.start(at), args.end(at)))
     executeMany(order, session.clock, operations, save, finish)
   }
+}
+
+/** Whether the command is an MSET whose keys may have several primaries. */
+function needsLocks({ cache, database }: Session, command: ResolvedCommand, args: Arguments): boolean {
+  const { plain } = command.action as ManyOperations
+  return plain === 'set' && !cache.cluster.alone && slotOfCommand({ command, args, database }) === null
+}
+
+/** Returns the check for a command that reads several slots at their primaries, or else `null`. */
+function checkOf(session: Session, command: ResolvedCommand, args: Arguments): ReadCheck | null {
+  const { clock, database, readStaleMs } = session
+  const isChecked = !command.writes && readStaleMs === 0 && slotOfCommand({ command, args, database }) === null
+  return isChecked ? new ReadCheck(clock) : null
+}
+
+/** Returns the request that executes a command with locks on all its slots. */
+function lockedRequest(
+  session: Session,
+  repeat: Repeat | null,
+  maxReplyBytes: number,
+  command: ResolvedCommand,
+  args: Arguments,
+  done: KeysDone,
+): PartedRequest {
+  const { database, protocol } = session
+  return new SlotParts(session, protocol, [{ command, args, database }]).request(repeat, (error, [one = NO_BYTES]) =>
+    done((reply) => {
+      session.answering = command
+      if (error !== null) reply.error(errorText(error, command.writes ? Op.Set : Op.Get))
+      else if (one.length > maxReplyBytes) reply.error(replyTooLarge(maxReplyBytes))
+      else reply.encoded(one, false)
+    }),
+  )
 }
 
 /** Executes a command with very many keys in parts, one after the other (`long-command.ts`). */
@@ -105,8 +169,20 @@ export function executeInParts(
   const { protocol, database, cache, room, order } = session
   const { maxManyBytes, atomic } = context
   const long = new LongCommand(command, args, cache.limits)
+  const runWithLocks = (later: DeferredReply): void =>
+    order.inParts(
+      lockedRequest(session, command.writes ? null : session, maxManyBytes, command, args, (write) => {
+        write(later.reply)
+        later.finish()
+      }),
+    )
+  if (needsLocks(session, command, args)) {
+    runWithLocks(defer())
+    return
+  }
   const isUnit = !isSharded(database) || (command.writes && cache.cluster.alone)
   const parts = isUnit ? [args].values() : command.writes ? long.bySlot(database) : long.inOrder()
+  const check = checkOf(session, command, args)
   const later = defer()
   const partReply = new CommandReply(protocol)
   const replied = (reply: Buffer): void => {
@@ -121,6 +197,10 @@ export function executeInParts(
   }
   const next = (): void => {
     if (order.isClosed) return
+    if (check?.mustRepeat) {
+      runWithLocks(later)
+      return
+    }
     const part = parts.next().value as Arguments | undefined
     if (part === undefined) {
       long.writeReply(later.reply)
@@ -139,7 +219,7 @@ export function executeInParts(
         write(partReply.writer)
         replied(partReply.toOwnBuffer())
       }
-      executeKeys(session, context, command, part, 0, finish, long.hasWritten)
+      executeKeys(session, context, command, part, 0, finish, { hasWritten: long.hasWritten, check })
     }
   }
   next()

@@ -157,6 +157,8 @@ export interface ScriptUnit {
   readonly time: TimeBudget
   /** True outside a transaction, where a script can be restarted as a non-atomic script. */
   readonly mayRestart?: boolean
+  /** Set for a script that declares no keys, and runs on locked copies of those that it uses. */
+  readonly keyless?: KeylessRun | undefined
   /**
    * The deferred side effects of the script, such as PUBLISH. If the script is attempted several
    * times, only the effects of the last attempt run, after its writes. In each element,
@@ -165,8 +167,15 @@ export interface ScriptUnit {
   readonly effects: { readonly run: () => void; readonly totalBytes: number }[]
 }
 
+/** What the last execution of a script without keys has done. */
+export interface KeylessRun {
+  usesKeys: boolean
+  /** True if it has called a command that asks all members, which an atomic script cannot do. */
+  asksMembers: boolean
+}
+
 /**
- * A script with keys that is ready to run: its source is known, and the flags in its shebang line
+ * A script that is ready to run: its source is known, and the flags in its shebang line
  * allow this call.
  */
 export interface PreparedScript {

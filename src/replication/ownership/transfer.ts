@@ -22,6 +22,9 @@
  * offers are paced, and the targets are served round robin. The first batches of a process are
  * small, because the transfer code is slow until V8 has compiled it.
  *
+ * A locked slot is left for a later batch. If only locked slots remain, a batch of them gets no new
+ * locks, so that a stream of transactions cannot hold up the transfer.
+ *
  * A member of a store whose volume is full or failing offers all its slots. It gets slots only from
  * a leaving member that has no other target, so that reads go on.
  */
@@ -47,6 +50,7 @@ import {
   FIRST_BATCH_SLOTS,
   HURRIED_BATCH_SLOTS,
   IN_SYNC_BEFORE_RETURN_MS,
+  KEEP_UNLOCKED_MS,
   MAX_LEAVING_BACKLOG_BYTES,
   MAX_OFFER_BACKLOG_BYTES,
   MAX_REMEMBERED_OFFERS,
@@ -112,6 +116,9 @@ export class OwnershipTransfer {
   readonly #awaited = new Map<number, SlotSet>()
   /** The members that have recently reported a failing volume, with the time of the report. */
   readonly #failingDisks = new Map<string, number>()
+  /** The slots that must get no new lock until `#unlockedUntilMs`, in monotonic ms. */
+  #keptUnlocked = new SlotSet()
+  #unlockedUntilMs = 0
   #nextNumber = 1
   transferredTotal = 0
   revertedTotal = 0
@@ -142,6 +149,11 @@ export class OwnershipTransfer {
    */
   get isPending(): boolean {
     return this.#delayed.size + this.#offered.size + this.#pendingTransfers.length > 0
+  }
+
+  /** Whether a transfer waits for the lock of this slot to end. */
+  awaits(slot: number): boolean {
+    return this.#keptUnlocked.has(slot) && this.#context.clock.cachedNow() < this.#unlockedUntilMs
   }
 
   /** Whether this member refuses writes as a primary, because its volume is full or failing. */
@@ -374,7 +386,10 @@ export class OwnershipTransfer {
       like ??= table.knownTerm(slot)
       if (isAlike(table.knownTerm(slot), like)) slots.add(slot)
     }
-    if (like === undefined) return
+    if (like === undefined) {
+      this.#awaitUnlock(target.name, table.primarySet().retainAll(accepted).retainAll(table.lockedSlots), earlier)
+      return
+    }
     rest.removeAll(slots)
     const fits =
       earlier !== null &&
@@ -392,6 +407,16 @@ export class OwnershipTransfer {
     this.#replicas.writeTransfer(number, term, slots)
     this.#pendingTransfers.push({ number, target, term, slots, rest, sentMs: nowMs, asking: false })
     if (!fits) logger.info({ target: target.name, slots: slots.size + rest.size }, 'transferring slots')
+  }
+
+  /** Offers locked slots again at the next tick. Until then, one batch of them gets no new lock. */
+  #awaitUnlock(target: string, locked: SlotSet, earlier: Term | null): void {
+    if (locked.size === 0) return
+    const nowMs = this.#context.clock.now()
+    if (nowMs >= this.#unlockedUntilMs) this.#keptUnlocked = new SlotSet()
+    this.#unlockedUntilMs = nowMs + KEEP_UNLOCKED_MS
+    for (const slot of [...locked].slice(0, TRANSFER_BATCH_SLOTS)) this.#keptUnlocked.add(slot)
+    this.#delayed.set(target, { slots: locked, earlier })
   }
 
   /**

@@ -212,7 +212,7 @@ export function registerProtocolMetrics(
   )
   counter(
     'resp_split_transactions_total',
-    'Transactions (MULTI) that were executed slot by slot, so that other clients could see a part of them.',
+    'Transactions (MULTI) over several slots that were not isolated: they read replicas, or needed a member of 0.7.0.',
     () => read().resp.splitTransactionsTotal,
   )
   counter(

@@ -6,6 +6,9 @@ import * as assert from 'uvu/assert'
 import type { Execute } from '../../../src/cache/cache.ts'
 import type { ClusterCache } from '../../../src/cache/cluster-cache.ts'
 import { type Waiter, type Write, WriteGate, writeOf, writeOfFunction } from '../../../src/cache/execute/write-gate.ts'
+import { LockTable } from '../../../src/cache/locks/lock-table.ts'
+import { LockedWrites } from '../../../src/cache/locks/locked-writes.ts'
+import { SlotChanges } from '../../../src/cache/locks/slot-changes.ts'
 import { SlotLocks } from '../../../src/cache/locks/slot-locks.ts'
 import { AckMode, IS_OPERATION, Op, type Operation, OperationBatch } from '../../../src/cache/operation.ts'
 import { DISK_CHECK_MS, LOCK_MS, MAX_QUEUED, MAX_QUEUED_BYTES, REPLICA_CHECK_MS } from '../../../src/cache/options.ts'
@@ -379,8 +382,10 @@ function lockScene() {
     delayOf: (write: Write | null) => (delays && write !== null && sizes.push(write.bytes) ? 'new-replica' : null),
     wait: (write: Write, _: string, waiter: Waiter) => waiting.push([write, waiter]),
   }
-  const router = { admission: (slot: number) => member.admission(slot), retryQueued() {} }
-  const locks = new SlotLocks(member.context(), router as RequestRouter, gate as unknown as WriteGate)
+  const router = { admission: (slot: number) => member.admission(slot), hasQueue: () => false, retryQueued() {} }
+  const [context, writeGate] = [member.context(), gate as unknown as WriteGate]
+  const table = new LockTable(context, router as unknown as RequestRouter, writeGate)
+  const locks = new SlotLocks(context, table, new LockedWrites(context, new SlotChanges(context)), writeGate)
   const lock = (id: string, key: string): void =>
     locks.lock({ id, waitMs: 1000, ack: AckMode.Local, keys: [Buffer.from(key)] }, () => {})
   const commit = (id: string, ...writes: [key: string, valueBytes: number, delta?: Delta][]): void => {

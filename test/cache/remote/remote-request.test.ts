@@ -398,6 +398,7 @@ function encodedOutcome(index: number): Buffer {
     requirementMet: false,
     usage: null,
     token: null,
+    changedAgoUs: 0,
     ms: 0,
     counter: 0,
     writer: '',

@@ -111,12 +111,14 @@ test('the reply to a command on several keys reports the greatest effect that it
   const client = await (await open({ cache: withCluster(cache, { alone: false }) })).client()
   await client.ask(
     'CLIENT ACK replica\nMSET none 1 fine 2\nMGET none fine',
-    '+OK\r\n-OUTCOMEUNKNOWN a part of the request was executed, and another part failed with no_replicas\r\n*2\r\n$-1\r\n$1\r\n2\r\n',
+    `+OK\r\n${NO_REPLICAS}*2\r\n$-1\r\n$-1\r\n`,
   )
+  await client.ask('MSET late 2 fine 3\nMGET late fine', `${NOT_CONFIRMED}*2\r\n$1\r\n2\r\n$1\r\n3\r\n`)
   await client.ask(
-    'MSET none 1 late 2 fine 3\nMGET none late fine',
-    `${NOT_CONFIRMED}*3\r\n$-1\r\n$1\r\n2\r\n$1\r\n3\r\n`,
+    'DEL none fine',
+    '-OUTCOMEUNKNOWN a part of the request was executed, and another part failed with no_replicas\r\n',
   )
+  await client.ask('DEL none late', NOT_CONFIRMED)
   await client.ask('DEL none', NO_REPLICAS)
 })
 

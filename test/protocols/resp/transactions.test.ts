@@ -199,34 +199,31 @@ test('WATCH waits for versions that come late', async () => {
   await client.expect('+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n')
 })
 
-test('in a cluster, EXEC executes the commands of each slot together, and errors of one slot leave the others alone', async () => {
+test('in a cluster, EXEC reads the keys of each slot together, and errors of one slot leave the others alone', async () => {
   const { cache, transactions } = cacheOfCluster((key) => key.includes('{away}'))
-  const server = await start({ cache })
-  const client = await server.client()
+  const client = await (await start({ cache })).client()
+  await client.ask('SET a 1\nSET b{a} 2', '+OK\r\n+OK\r\n')
   await client.ask(
-    'MULTI\nSET a 1\nSET b{a} 2\nSET {away}c 3\nMGET a b{a} d\nINCR a\nMSET a 5 {away}d 6\nEXEC',
+    'MULTI\nGET a\nGET {away}c\nMGET a b{a} d\nMGET a {away}d\nEXEC',
     [
-      `+OK\r\n${'+QUEUED\r\n'.repeat(6)}*6\r\n+OK\r\n+OK\r\n-TRYAGAIN nobody serves it\r\n`,
-      '*3\r\n$1\r\n1\r\n$1\r\n2\r\n$-1\r\n:2\r\n',
-      '-OUTCOMEUNKNOWN a part of the request was executed, and another part failed with try_again\r\n',
+      `+OK\r\n${'+QUEUED\r\n'.repeat(4)}*4\r\n$1\r\n1\r\n-TRYAGAIN nobody serves it\r\n`,
+      '*3\r\n$1\r\n1\r\n$1\r\n2\r\n$-1\r\n-TRYAGAIN nobody serves it\r\n',
     ].join(''),
   )
-  assert.equal(transactions, ['a b{a} a b{a} a a', '{away}c {away}d'])
-  await client.ask('GET a', '$1\r\n5\r\n')
+  assert.equal(transactions, ['a a b{a} a', '{away}c {away}d'])
 })
 
-test('a script without keys does not fail with TRYAGAIN once it has written', async () => {
+test('a script that lists keys does not fail with TRYAGAIN once it has written', async () => {
   const client = await (await start(cacheOfCluster((key) => key.includes('{away}')))).client()
-  client.send(
-    `EVAL "redis.call('GET', '{away}')" 0\r\nEVAL "redis.call('INCR', 'a') redis.call('GET', '{away}')" 0\r\n`,
-  )
+  const [list, fail] = ["redis.call('KEYS', '*')", "redis.call('GET', '{away}')"]
+  client.send(`EVAL "${list} ${fail}" 0\r\nEVAL "${list} redis.call('MSET', 'a', 1, 'b', 2) ${fail}" 0\r\n`)
   assert.match(await client.readTo('\r\n-OUTCOMEUNKNOWN '), /^-TRYAGAIN /)
 })
 
-test('a script without keys does not fail with CLUSTERDOWN once it has written', async () => {
+test('a script that lists keys does not fail with CLUSTERDOWN once it has written', async () => {
   const client = await (await start()).client()
-  const fail = "return redis.error_reply('CLUSTERDOWN no majority')"
-  client.send(`EVAL "${fail}" 0\r\nEVAL "redis.call('INCR', 'a') ${fail}" 0\r\n`)
+  const [list, fail] = ["redis.call('KEYS', '*')", "return redis.error_reply('CLUSTERDOWN no majority')"]
+  client.send(`EVAL "${list} ${fail}" 0\r\nEVAL "${list} redis.call('INCR', 'a') ${fail}" 0\r\n`)
   assert.match(await client.readTo('\r\n-OUTCOMEUNKNOWN '), /^-CLUSTERDOWN /)
 })
 
@@ -245,7 +242,7 @@ test('in a cluster, a command that needs several slots, or a watched key, makes 
 })
 
 for (const slots of [1, 8]) {
-  test(`a long transaction on ${slots} slots has few operations at a time, and is counted if split`, async () => {
+  test(`a long transaction that reads ${slots} slots has few operations at a time`, async () => {
     const real = localCache().cache
     let [open, most] = [0, 0]
     const transact: Cache['transact'] = (operations, each, done) => {
@@ -259,13 +256,13 @@ for (const slots of [1, 8]) {
     const running = await start({ cache: withCluster(withMethod(real, 'transact', transact), { alone: false }) })
     const client = await running.client()
     const all = Array.from({ length: 2 * MAX_OPERATIONS }, (_, i) => i)
-    const counts = all.map((i) => `:${Math.floor(i / slots) + 1}\r\n`).join('')
+    for (let key = 0; key < slots; key++) await client.ask(`SET ${key} ${key}`, '+OK\r\n')
     await client.ask(
-      `MULTI\n${all.map((i) => `INCR ${i % slots}\n`).join('')}EXEC`,
-      `+OK\r\n${'+QUEUED\r\n'.repeat(all.length)}*${all.length}\r\n${counts}`,
+      `MULTI\n${all.map((i) => `GET ${i % slots}\n`).join('')}EXEC`,
+      `+OK\r\n${'+QUEUED\r\n'.repeat(all.length)}*${all.length}\r\n${all.map((i) => `$1\r\n${i % slots}\r\n`).join('')}`,
     )
     assert.ok(most <= MAX_OPERATIONS, `${most} operations`)
-    assert.is(running.resp.stats().splitTransactionsTotal, slots === 1 ? 0 : 1)
+    assert.is(running.resp.stats().splitTransactionsTotal, 0)
   })
 }
 

@@ -788,4 +788,68 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'own-writes.test.ts',
     test: 'a search sees each kind of write',
   },
+  'parts-without-locks': {
+    consequence: 'clients see half of a transaction',
+    rewrites: [{ file: 'cache/locks/primaries.ts', find: 'this.#unknownMs.size > 0 &&', replace: 'true ||' }],
+    file: 'isolation.test.ts',
+    test: 'readers see whole transactions',
+  },
+  'read-never-repeated': {
+    consequence: 'MGET sees half of a transaction',
+    rewrites: [{ file: 'cache/locks/locked-writes.ts', find: 'this.#changes.changed(written)', replace: '' }],
+    file: 'isolation.test.ts',
+    test: 'readers see whole transactions',
+  },
+  'write-before-repeated-read': {
+    consequence: 'a repeated read sees a later write of its connection',
+    rewrites: [{ file: 'commands/execute/request-order.ts', find: 'lane.mayRepeat = true', replace: '' }],
+    file: 'isolation.test.ts',
+    test: 'a read that MSET overtakes',
+  },
+  'full-primary-ignored': {
+    consequence: 'a transaction fills a primary beyond its memory limit',
+    rewrites: [{ file: 'cache/locks/part-group.ts', find: 'isFull && part.stores', replace: 'false' }],
+    file: 'isolation.test.ts',
+    test: 'a primary without memory fails the whole transaction',
+  },
+  'locks-not-renewed': {
+    consequence: 'a slow primary makes a transaction lose its other locks',
+    rewrites: [
+      { file: 'cache/locks/part-group.ts', find: 'if (i > 0) this.#renewal', replace: 'if (false) this.#renewal' },
+    ],
+    file: 'isolation.test.ts',
+    test: 'locks do not expire while the last primary',
+  },
+  'write-sent-to-silent-primary': {
+    consequence: 'each transaction that needs a lost node has an unknown outcome',
+    rewrites: [
+      { file: 'cache/locks/part-group.ts', find: 'this.#group.primaries.hasJustAnswered(name)', replace: 'true' },
+    ],
+    file: 'isolation.test.ts',
+    test: 'a transaction that needs a dead primary',
+  },
+  'locks-without-rest': {
+    consequence: 'a pipeline on one key times out beside bulk transactions',
+    rewrites: [{ file: 'cache/locks/lock-table.ts', find: 'this.#resting.has(slot)', replace: 'false' }],
+    file: 'lock-bystanders.test.ts',
+    test: 'a pipeline on one key succeeds',
+  },
+  'search-waits-for-locks': {
+    consequence: 'searches fail while transactions keep a slot locked',
+    rewrites: [{ file: 'cache/remote/fan-out.ts', find: 'ownership.acceptsWrites(slot)', replace: 'false' }],
+    file: 'lock-bystanders.test.ts',
+    test: 'a question for all members does not wait',
+  },
+  'locks-before-transfer': {
+    consequence: 'transactions keep a stopping member from handing over its slots',
+    rewrites: [{ file: 'cache/locks/lock-table.ts', find: 'ownership.awaitsTransfer(slot)', replace: 'false' }],
+    file: 'lock-bystanders.test.ts',
+    test: 'a member hands over all its slots',
+  },
+  'script-without-locks': {
+    consequence: 'concurrent scripts without keys lose updates',
+    rewrites: [{ file: 'commands/scripts/script-runner.ts', find: 'keyless.asksMembers ||', replace: 'true ||' }],
+    file: 'scripts-without-keys.test.ts',
+    test: 'concurrent scripts lose no update',
+  },
 }

@@ -1,0 +1,51 @@
+/** Locked writes: executes the writes of the holder of a lock, and waits for their confirmation. */
+import type { Context } from '../context.ts'
+import { DiskWait } from '../execute/disk-wait.ts'
+import { type Finished, notConfirmed } from '../execute/executor.ts'
+import { AckMode } from '../operation.ts'
+import { gather } from '../remote/member-calls.ts'
+import type { SlotChanges } from './slot-changes.ts'
+
+/**
+ * Waits until the disk, and the replicas of the slots that were written, have the writes. Call it
+ * after the lock was released, so that other requests need not wait too.
+ */
+export type Confirm = (timeoutMs: number, done: Finished) => void
+
+export class LockedWrites {
+  readonly #context: Context
+  readonly #disk: DiskWait
+  readonly #changes: SlotChanges
+
+  constructor(context: Context, changes: SlotChanges) {
+    this.#context = context
+    this.#disk = new DiskWait(context.store)
+    this.#changes = changes
+  }
+
+  /** Calls `write`, which adds each slot that it changes to `written`. */
+  run(ack: AckMode, write: (written: Set<number>) => void): Confirm {
+    const { ownership } = this.#context
+    const { changes } = this.#disk
+    const written = new Set<number>()
+    let acknowledge = (): void => {}
+    if (ack === AckMode.Local) write(written)
+    else acknowledge = ownership.unacknowledged(() => write(written))
+    this.#changes.changed(written)
+    return (timeoutMs, done) => {
+      const confirm = (slot: number, answered: (confirmed: boolean) => void): void =>
+        ownership.waitForAck(slot, ack === AckMode.All, timeoutMs, (confirmed) => {
+          // Mark the writes as acknowledged as soon as the replicas of one slot have confirmed
+          // them. Writes that are not marked count as failed if this member loses their slot, which
+          // could happen while it waits for the replicas of the other slots.
+          if (confirmed) acknowledge()
+          answered(confirmed)
+        })
+      const logged = this.#disk.unlessDropped(changes, done)
+      const finished = written.size > 0 ? this.#disk.join(timeoutMs, logged) : logged
+      const awaited = ack === AckMode.Local ? [] : [...written]
+      if (awaited.length === 0) acknowledge()
+      gather(awaited, confirm, (all) => finished(all.includes(false) ? notConfirmed() : null))
+    }
+  }
+}

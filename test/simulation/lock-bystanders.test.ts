@@ -1,0 +1,81 @@
+/** Locks on several slots starve neither other requests nor a planned stop. */
+import '../support/few-slots.ts'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { MAX_QUEUED_COMMANDS } from '../../src/commands/execute/pipeline.ts'
+import { slotOf } from '../../src/model/slot.ts'
+import { STOP_TIMEOUT_MS } from '../support/cluster.ts'
+import { multi, numbersOf, TransactionScene } from '../support/transaction-scene.ts'
+
+const test = suite('simulation: bystanders of locks')
+
+/** Starts clients that keep nearly all slots locked. */
+function busyScene(): TransactionScene {
+  const scene = new TransactionScene('cache')
+  const bulk = [['MSET', ...Array.from({ length: 1500 }, (_, i) => [`key${i}`, '1']).flat()]]
+  scene.setRoundTrip(40)
+  for (const ordinal of [0, 1, 2]) scene.repeat(ordinal, () => bulk)
+  scene.run.clock.advance(500)
+  return scene
+}
+
+test('a pipeline on one key succeeds beside bulk transactions', () => {
+  const scene = busyScene()
+  const [primary, , via] = scene.members
+  const commands = Array.from({ length: MAX_QUEUED_COMMANDS / 2 }, () => `INCR ${scene.keyAt(primary)}`)
+  const counts = scene.ask(scene.connect(via), commands).flatMap(numbersOf)
+  assert.is(counts.length, commands.length)
+  scene.finish()
+  assert.equal(scene.errors, [])
+  scene.run.close()
+})
+
+test('a question for all members does not wait until no slot is locked', () => {
+  const scene = new TransactionScene('cache')
+  const [member] = scene.members
+  scene.last(member, 'SET key 1')
+  member.node.internals.replication.lockSlots([slotOf(Buffer.from(scene.keyAt(member)))])
+  assert.is(scene.last(member, 'DBSIZE'), ':1')
+  scene.run.close()
+})
+
+test('a member hands over all its slots beside bulk transactions, none of which fails', () => {
+  const scene = busyScene()
+  const [stopping] = scene.members
+  const { replication } = stopping.node.internals
+  scene.run.stop(stopping.name, () => {})
+  scene.run.runUntil(() => replication.primarySlots.size === 0, STOP_TIMEOUT_MS / 5, 'the transfer')
+  scene.finish()
+  assert.equal(scene.errors, [])
+  scene.run.close()
+})
+
+test('requests for single keys succeed after the holder of a lock was killed', () => {
+  const scene = new TransactionScene('cache')
+  const [primary, via, holder] = scene.members
+  const key = scene.keyAt(primary)
+  scene.setRoundTrip(10)
+  scene.connect(holder).send([`MSET ${key} 5 ${scene.keyAt(via)} 5`])
+  scene.run.runUntil(() => primary.node.internals.replication.hasLockedSlots, 100, 'the lock', 1)
+  scene.run.kill(holder.name, true)
+  assert.equal(scene.ask(scene.connect(via), [`INCR ${key}`, `INCR ${key}`]), [':1', ':2'])
+  scene.run.close()
+})
+
+test('a transaction that waits stops only the commands of its connection that share a slot with it', () => {
+  const scene = new TransactionScene('cache')
+  const [via, alive, silent] = scene.members
+  const [own, shared] = [scene.keyAt(via, 'own'), scene.keyAt(alive)]
+  const connection = scene.connect(via)
+  const far = scene.keyAt(silent)
+  silent.clock.pause()
+  const waits = multi(`INCR ${shared}`, `INCR ${far}`)
+  connection.send([...waits, `INCR ${shared}`, `INCR ${own}`])
+  scene.run.clock.advance(100)
+  assert.is(scene.last(via, `GET ${own}`), '$1 1')
+  scene.run.runUntil(() => connection.replies.length === 6, 10_000, 'the replies')
+  assert.equal(connection.replies.slice(3), ['*2 :1 :1', ':2', ':1'])
+  scene.run.close()
+})
+
+test.run()
