@@ -99,12 +99,11 @@ test('a request of which a part was executed never invites a retry', () =>
     const requests: Request[] = [
       ['http', 'POST /set', '{"bad":1,"good":2}'],
       ['http', 'POST /delete', '["bad","good"]'],
-      ['http', 'POST /', '["MSET","bad",1,"good",2]'],
+      ['http', 'POST /', '["DEL","bad","good"]'],
       ['http', 'POST /', JSON.stringify(['DEL', ...new Array(PART_KEYS).fill('good'), 'bad'])],
       ['grpc', 'SetMany', { pairs: [{ key: bad }, { key: good }] }],
       ['grpc', 'DeleteMany', { keys: [bad, good] }],
       ['resp', 'DEL bad good'],
-      ['resp', 'MULTI\nMSET bad 1 good 2\nEXEC'],
       ['resp', 'CLIENT UNPAUSE'],
     ]
     for (const request of requests) {

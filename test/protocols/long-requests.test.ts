@@ -57,7 +57,7 @@ const REQUESTS: readonly (readonly [kind: string, request: Request | typeof PIPE
   ['a pipeline of text commands', ['text', SETS.join('\n')], 'text-session'],
   ['a transaction', ['resp', 'MULTI\nPING\nPING\nEXEC'], 'transaction'],
   ['a command with many keys', ['resp', `EXISTS ${names(4200).join(' ')}`], 'many-keys'],
-  ['a script without keys', ['resp', 'EVAL_RO "for i = 1, 3e6 do end" 0'], 'sliced-script'],
+  ['a script that lists keys', ['resp', `EVAL_RO "redis.call('SCAN', 0) for i = 1, 3e6 do end" 0`], 'sliced-script'],
 ]
 
 for (const [kind, request, ...modules] of REQUESTS)

@@ -80,7 +80,7 @@ test('requests show in the metrics, INFO, the console and the report of top', as
   await member.probes()
   for (const name of ['http_request', 'resp_command', 'text_command', 'grpc_call'])
     assert.ok((await member.metric(`${name}_duration_seconds_count`)) > 0, name)
-  assert.ok((await member.metric('process_resident_memory_bytes')) > 0)
+  assert.match((await call(member.ports.admin, '/metrics')).text, /^process_resident_memory_bytes [1-9]/m)
   assert.match(await member.ask('INFO'), 'keyspace_hits:3 keyspace_misses:1 ')
 
   const overview = await member.json<Overview>('/console/overview')

@@ -87,9 +87,9 @@ export function executeKeys(
   let isPartial = whole?.hasWritten === true
   const save = (index: number, outcome: Outcome): void => {
     isPartial ||= outcome.written && !isUnit
-    check?.saw(outcome)
     if (order.isClosed || held > maxManyBytes) return
     try {
+      check?.saw(outcome)
       held += outcomeBytes(outcome)
       if (held > maxManyBytes) outcomes.fill(null)
       else outcomes[index] = copyOutcome(outcome)
