@@ -15,7 +15,7 @@
 import { type Clock, coalesced } from '../lib/clock.ts'
 
 /** The longest time for which a stalled outlet holds replies, in addition to its `graceMs`. */
-export const STALL_CREDIT_MS = 180
+const STALL_CREDIT_MS = 180
 /** Used credit returns at this share of the time. Higher: a slow outlet delays more replies. */
 const CREDIT_SHARE = 1 / 10
 /** When a round is checked for stalls. Most rounds end before that. Lower: more wake-ups. */
