@@ -494,7 +494,7 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
     },
     decode: (bytes) => {
       const request = atomic.decodeRequest(new ByteReader(bytes, 1), (script) => script)
-      return { ...request, commands: [...request.commands] }
+      return { ...request, commands: Array.from(request.commands, (_, i) => request.commands.at(i)) }
     },
   },
   'function: replies': {

@@ -46,6 +46,7 @@ export interface JobPart {
 }
 
 export interface GroupEnd {
+  readonly jobs: readonly PartJob[]
   /**
    * The parts that were not executed. `all` if nothing was written, and the jobs must start again.
    */
@@ -76,7 +77,7 @@ export class PartGroup {
   bytes = 0
   readonly #group: GroupContext
   readonly #context: Context
-  readonly #ended: (jobs: readonly PartJob[], end: GroupEnd) => void
+  readonly #ended: (group: PartGroup, end: GroupEnd) => void
   readonly #first: PartJob
   readonly #jobs = new Set<PartJob>()
   readonly #shares: Share[] = []
@@ -87,7 +88,7 @@ export class PartGroup {
   /** True once a part may have been written. */
   #hasWritten = false
 
-  constructor(group: GroupContext, first: PartJob, ended: (jobs: readonly PartJob[], end: GroupEnd) => void) {
+  constructor(group: GroupContext, first: PartJob, ended: (group: PartGroup, end: GroupEnd) => void) {
     this.#group = group
     this.#context = group.context
     this.#first = first
@@ -332,7 +333,7 @@ export class PartGroup {
 
   #end(left: GroupEnd['left']): void {
     const haveRoutesChanged = this.#context.ownership.routeVersion !== this.#routeVersion
-    this.#ended([...this.#jobs], { left, haveRoutesChanged })
+    this.#ended(this, { jobs: [...this.#jobs], left, haveRoutesChanged })
   }
 }
 

@@ -3,8 +3,8 @@
  *
  * Requests that share a slot take effect in the order of their arrival. So a connection can begin
  * several of them without waiting for replies. All requests that may begin at the end of an
- * event-loop turn form a group, which locks its slots once (group commit). Requests for a busy
- * slot wait for the running group, and then form the next one.
+ * event-loop turn form a group, which locks its slots once (group commit). `group-pace.ts` decides
+ * how long they collect.
  *
  * The timeout of a request starts again when a request ahead of it succeeds, and while slots move.
  * So a queue that advances fails nobody, and one that stands still times out as usual.
@@ -20,6 +20,7 @@ import { isCutOff, writesRefused } from '../execute/operation-check.ts'
 import { beginEach } from '../many-operations.ts'
 import { MAX_GROUP_BYTES, TRANSACTION_RETRY_MS } from '../options.ts'
 import { ABANDONED, isAbandoned } from '../requester.ts'
+import { GroupPace } from './group-pace.ts'
 import { type GroupContext, type GroupEnd, type JobPart, PartGroup } from './part-group.ts'
 import { PartJob } from './part-job.ts'
 import type { PartedRequest, RunPartAlone } from './parts.ts'
@@ -33,6 +34,7 @@ export class PartQueue {
   #waiting: PartJob[] = []
   /** By slot: the latest job, unless it has ended. */
   readonly #latest: (PartJob | undefined)[] = new Array(SLOT_COUNT).fill(undefined)
+  readonly #pace: GroupPace
   readonly #beginSoon: () => void
   readonly #beginLater: () => void
 
@@ -42,6 +44,7 @@ export class PartQueue {
     this.#groupContext = groupContext
     this.#runAlone = runAlone
     this.#beginSoon = coalesced(clock, 'soon', () => this.#begin())
+    this.#pace = new GroupPace(clock, () => this.#begin())
     this.#beginLater = coalesced(clock, TRANSACTION_RETRY_MS, () => this.#begin())
   }
 
@@ -61,6 +64,7 @@ export class PartQueue {
 
   /** Starts groups with the jobs that may begin. O(waiting jobs + parts of those that begin). */
   #begin(): void {
+    if (!this.#pace.mayBegin(this.#waiting.length)) return
     const jobs = this.#waiting
     const left: PartJob[] = []
     const groups: PartGroup[] = []
@@ -86,6 +90,7 @@ export class PartQueue {
     }
     // A response in the loop may have added jobs.
     this.#waiting = left.concat(this.#waiting)
+    for (const one of groups) this.#pace.started(one)
     for (const one of groups) one.start()
   }
 
@@ -118,8 +123,10 @@ export class PartQueue {
     return job.isAnswered
   }
 
-  readonly #ended = (jobs: readonly PartJob[], { left, haveRoutesChanged }: GroupEnd): void => {
+  readonly #ended = (group: PartGroup, { jobs, left, haveRoutesChanged }: GroupEnd): void => {
     const { clock } = this.#context
+    this.#pace.ended(group, jobs.length + this.#waiting.length)
+    if (this.#waiting.length > 0) this.#beginSoon()
     if (left !== 'all') {
       this.#complete([...Map.groupBy(left, ({ job }) => job)], () => {
         for (const job of jobs) this.#end(job)

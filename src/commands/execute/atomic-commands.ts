@@ -96,7 +96,8 @@ interface Step extends Pick<UnitCommand, 'args' | 'database'> {
 
 interface Request {
   readonly protocol: Protocol
-  readonly commands: Iterable<Step> & { readonly length: number }
+  /** `at` is called once for each index, in order. */
+  readonly commands: Pick<readonly Step[], 'length' | 'at'>
   readonly watches: readonly Watch[]
 }
 
@@ -277,7 +278,9 @@ export class AtomicCommands {
     let leftBytes = MAX_UNIT_RESULT_BYTES - commands.length * SHORT_REPLY_BYTES
     let hasUnitWritten = false
     let refusesWrites = false
-    return Array.from(commands, ({ command, args, database, script }) => {
+    const replies: Buffer[] = []
+    while (replies.length < commands.length) {
+      const { command, args, database, script } = commands.at(replies.length) as Step
       let hasWritten = false
       let isOverLimit = false
       const execute: Execute = (operation) => {
@@ -313,8 +316,9 @@ export class AtomicCommands {
       // A script that has caught the error and succeeds does not count as refused.
       const error = errorOf(script === undefined ? one : splitReadKeys(one).reply)
       refusesWrites ||= error !== null && (isOverLimit || isLimitError(error))
-      return one
-    })
+      replies.push(one)
+    }
+    return replies
   }
 }
 
@@ -493,22 +497,18 @@ export function decodeRequest(reader: ByteReader, serveScript: ServeScript): Req
   for (let left = reader.u16(); left > 0; left--)
     watches.push({ key: reader.block(), ms: reader.u48(), counter: reader.u16(), writer: reader.text() })
   const length = reader.u32()
-  return { protocol, watches, commands: { length, [Symbol.iterator]: () => decodeSteps(reader, length, serveScript) } }
+  return { protocol, watches, commands: { length, at: () => decodeStep(reader, serveScript) } }
 }
 
-/** Decodes each command when it is executed, because its objects are far larger than its bytes. */
-function* decodeSteps(reader: ByteReader, count: number, serveScript: ServeScript): Generator<Step> {
-  for (let left = count; left > 0; left--) {
-    const database = reader.u8()
-    if (database >= DATABASES) throw new MalformedError(`there is no database ${database}`)
-    const script = reader.block()
-    const args = readArguments(reader)
-    const keys = (): Buffer[] => args.words()
-    const run = (unit: ScriptUnit): Buffer => serveScript(script, keys(), unit)
-    yield script.length === 0
-      ? { args, database }
-      : { args, database, script: { run, readOnly: script[0] === READ_ONLY_SCRIPT } }
-  }
+/** A command is decoded when it is executed, because its objects are far larger than its bytes. */
+function decodeStep(reader: ByteReader, serveScript: ServeScript): Step {
+  const database = reader.u8()
+  if (database >= DATABASES) throw new MalformedError(`there is no database ${database}`)
+  const script = reader.block()
+  const args = readArguments(reader)
+  if (script.length === 0) return { args, database }
+  const run = (unit: ScriptUnit): Buffer => serveScript(script, args.words(), unit)
+  return { args, database, script: { run, readOnly: script[0] === READ_ONLY_SCRIPT } }
 }
 
 export function encodeResult(result: Result): Buffer {
@@ -522,7 +522,9 @@ export function decodeResult(result: Buffer, commands: number): Result {
   const reader = new ByteReader(result)
   const status = reader.u8()
   if (status !== 0) return status === KEYS_CHANGED ? KEYS_CHANGED : FAILED
-  return Array.from({ length: commands }, () => reader.block())
+  const replies: Buffer[] = []
+  while (replies.length < commands) replies.push(reader.block())
+  return replies
 }
 
 /** Whether a key occurs twice. Only an atomic unit keeps the order of the operations on it. */
