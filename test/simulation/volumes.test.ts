@@ -11,7 +11,7 @@ import type { NodeOptions } from '../../src/node/node.ts'
 import type { FakeDisk } from '../persistence/fake-disk.ts'
 import type { Instance } from '../support/cluster.ts'
 import type { Disks } from '../support/disks.ts'
-import { deleteOf } from '../support/operations.ts'
+import { deleteOf, setOf } from '../support/operations.ts'
 import { keysOf, Scene } from '../support/scene.ts'
 
 const test = suite('simulation: volumes')
@@ -31,9 +31,7 @@ function filled(node: Partial<NodeOptions>, nodes: number = 3): Scene {
 
 function change(scene: Scene, value: string = 'new'): void {
   const via = scene.members.at(-1) as Instance
-  const deletions = DELETED.map((key) => deleteOf(key))
-  scene.setAll(via, CHANGED, value)
-  scene.write(via, deletions)
+  scene.write(via, [...CHANGED.map((key) => setOf(key, value)), ...DELETED.map((key) => deleteOf(key))])
 }
 
 function start(scene: Scene, ...names: string[]): void {
