@@ -168,8 +168,8 @@ export class Database implements Cache {
     )
   }
 
-  executeParts(request: PartedRequest): boolean {
-    return this.#cache.executeParts(request)
+  executeParts(request: PartedRequest): void {
+    this.#cache.executeParts(request)
   }
 
   handleAtomic(handler: AtomicHandler): void {

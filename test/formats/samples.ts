@@ -465,6 +465,7 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
       PARTS.request.encode({
         id: 'a 1',
         slots: [2, 3],
+        keyHashes: [6, 7],
         waitMs: 4,
         writes: true,
         keepsLock: false,

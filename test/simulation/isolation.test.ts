@@ -140,7 +140,9 @@ test('a primary without memory fails the whole transaction, unless that stores n
   full.node.internals.store.hasSpace = () => false
   assert.match(scene.last(via, ...multi(`INCR ${a}`, `INCR ${b}`)), /^-EXECABORT .*OOM/)
   assert.match(scene.last(via, `MSET ${a} 5 ${b} 5`), /^-OOM/)
-  assert.equal(numbersOf(scene.last(via, ...multi(`INCR ${a}`, `GET ${b}`, `DEL ${b}`))), [2, 1, 1])
+  const script = (code: string): string[] => ['EVAL', `return redis.call(${code})`, '1', b]
+  assert.match(scene.last(via, ...multi(`GET ${a}`, script("'SET', KEYS[1], 5"))), /-OOM/)
+  assert.equal(numbersOf(scene.last(via, ...multi(`INCR ${a}`, `GET ${b}`, script("'DEL', KEYS[1]")))), [2, 1, 1])
   scene.run.close()
 })
 
@@ -171,6 +173,23 @@ test('locks do not expire while the last primary is slow to respond', () => {
   const { replyGate } = last.node.cache.cluster
   replyGate.after = (send) => void last.clock.after(1.3 * LOCK_MS, send)
   assert.equal(scene.ask(connection, [`MSET ${a} 2 ${b} 2`]), ['+OK'])
+  scene.run.close()
+})
+
+test('a replica that is slow to confirm a long transaction does not make it lose its locks', () => {
+  const scene = new TransactionScene('cache')
+  const [via, other] = scene.members
+  const { replication } = other.node.internals
+  const waitForAck = replication.waitForAck.bind(replication)
+  const connection = scene.connect(via)
+  const keys = range(30).map((i) => scene.keyAt(i === 0 ? via : other, `key${i}-`))
+  const commands = ['CLIENT ACK replica', ...multi(...keys.map((key) => ['SET', key, 'x'.repeat(50_000)]))]
+  replication.waitForAck = (...call) => void other.clock.after(1.3 * LOCK_MS, () => waitForAck(...call))
+  connection.send(commands)
+  scene.run.clock.advance(LOCK_MS)
+  assert.equal([replication.hasLockedSlots, connection.replies.length], [false, commands.length - 1])
+  scene.run.clock.advance(LOCK_MS)
+  assert.is(connection.replies.at(-1), `*30${' +OK'.repeat(30)}`)
   scene.run.close()
 })
 

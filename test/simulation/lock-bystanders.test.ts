@@ -2,6 +2,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { MAX_BATCHED_BYTES } from '../../src/cache/options.ts'
 import { MAX_QUEUED_COMMANDS } from '../../src/commands/execute/pipeline.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { STOP_TIMEOUT_MS } from '../support/cluster.ts'
@@ -27,6 +28,54 @@ test('a pipeline on one key succeeds beside bulk transactions', () => {
   assert.is(counts.length, commands.length)
   scene.finish()
   assert.equal(scene.errors, [])
+  scene.run.close()
+})
+
+test('a bulk transaction holds up the requests for its keys, but not those for others in its slots', () => {
+  const scene = new TransactionScene('cache')
+  const [primary, via, silent] = scene.members
+  const key = scene.keyAt(primary)
+  const keys = Array.from({ length: 1500 }, (_, i) => `key${i}`)
+  silent.clock.pause()
+  scene.connect(via).send([['MSET', ...keys.flatMap((one) => [one, '1'])]])
+  scene.run.clock.advance(50)
+  for (const member of [primary, via]) {
+    const [other, waiting, renaming] = [scene.connect(member), scene.connect(member), scene.connect(member)]
+    other.send([`GET {${key}}other`, `SETRANGE {${key}}large 0 ${'x'.repeat(MAX_BATCHED_BYTES)}`])
+    scene.run.clock.advance(50)
+    assert.equal(other.replies, ['$-1', `:${MAX_BATCHED_BYTES}`])
+    if (member === primary) continue
+    renaming.send([`RENAME {${key}}large ${key}`])
+    waiting.send([`GET ${scene.keyAt(primary, 'key1')}`])
+    scene.run.clock.advance(50)
+    assert.equal([waiting.replies, renaming.replies], [[], []])
+  }
+  scene.run.close()
+})
+
+test('a client that reads nothing holds up no transaction of others on its slots', () => {
+  const scene = new TransactionScene('cache')
+  const [via, other] = scene.members
+  const [large, count] = [scene.keyAt(other), scene.keyAt(via)]
+  const slow = scene.connect(via, 1_000_000)
+  const [overdraft, unread] = [slow.account.newRoom(), slow.account.newRoom()]
+  scene.last(via, `SETRANGE ${large} 599999 x`)
+  scene.setRoundTrip(10)
+  slow.send(Array.from({ length: 60 }, () => multi(`INCR ${count}`, `GET ${large}`)).flat())
+  scene.run.clock.advance(5)
+  assert.ok(overdraft.take(2_000_000))
+  unread.collected(4_000_000)
+  scene.run.clock.advance(1000)
+  const [executed = 0] = numbersOf(scene.last(via, ...multi(`INCRBY ${count} 0`, `EXISTS ${large}`)))
+  assert.ok(executed > 0 && executed < 60, `${executed} transactions`)
+  unread.release()
+  scene.run.runUntil(() => slow.replies.length === 4 * 60, 10_000, 'the replies')
+  const counts = slow.replies.filter((reply) => reply.startsWith('*2 :') && reply.includes(' $600000 '))
+  assert.equal(
+    counts.map((reply) => numbersOf(reply.slice(0, 20))[0]),
+    counts.map((_, i) => i + 1),
+  )
+  assert.is(counts.length, 60)
   scene.run.close()
 })
 

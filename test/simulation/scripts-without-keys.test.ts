@@ -61,6 +61,17 @@ test('a script that cannot be atomic is refused, and has written nothing', () =>
   scene.setRoundTrip(100)
   assert.match(scene.last(via, chain), /^-OVERLIMIT .*nothing was written/)
   assert.is(scene.last(via, 'EXISTS seen'), ':0')
+  const large = script("for i = 1, 12 do redis.call('SETRANGE', 'large' .. i, 999999, 'x') end")
+  assert.match(scene.last(via, large), /^-OVERLIMIT the writes/)
+  assert.is(scene.last(via, 'EXISTS large1'), ':0')
+  scene.run.close()
+})
+
+test('a loop that waits for a value ends early while its key seems missing', () => {
+  const scene = new TransactionScene('cache')
+  const [via] = scene.members
+  const drain = script("for n = 1, 1e9 do if redis.call('LPOP', 'list') == 'c' then return n end end")
+  assert.is(scene.last(via, 'RPUSH list a b c d', drain), ':3')
   scene.run.close()
 })
 

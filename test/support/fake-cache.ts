@@ -247,8 +247,8 @@ export class FakeCache implements Cache {
     assert.fail('transactions are not faked')
   }
 
-  executeParts(): boolean {
-    return assert.fail('transactions are not faked')
+  executeParts(): void {
+    assert.fail('transactions are not faked')
   }
 
   handleAtomic(): void {}

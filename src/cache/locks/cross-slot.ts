@@ -41,6 +41,7 @@ import {
   LOCK_MS,
   MAX_FINDING_MS,
   MAX_LOCK_WAIT_MS,
+  MAX_LOCKED_BYTES,
   MAX_LOCKED_KEYS,
   MAX_WRITTEN_BYTES,
   TRANSACTION_RETRY_MS,
@@ -55,7 +56,7 @@ import { LockedEntries, LockedRunner, tooManyKeys } from './locked-entries.ts'
 import { type Primaries, primaryOf } from './primaries.ts'
 import type { RemoteCollection } from './remote-collection.ts'
 import { LARGE_VALUES, type LockResponse, type SlotLocks, tooLarge } from './slot-locks.ts'
-import { type LeaveQueue, TransactionQueues } from './transaction-queues.ts'
+import { type LeaveQueue, queueOf, TransactionQueues } from './transaction-queues.ts'
 
 /**
  * An upper bound for the bytes that one write needs in a message for its timestamps and length
@@ -86,6 +87,8 @@ export interface CrossSlotRequest {
 
 interface StartedRequest extends CrossSlotRequest {
   readonly leaveQueue: LeaveQueue
+  /** When the timeout began. It starts again whenever a rival in the queue succeeds. */
+  readonly sinceMs: () => number
 }
 
 interface Attempt {
@@ -132,17 +135,18 @@ export class CrossSlotTransactions {
       return
     }
     request.timing?.wait('lock')
-    this.#queues.enter(request.keys, (sinceMs, leaveQueue) => {
+    this.#queues.enter(queueOf(request.keys, request.finding !== undefined), (sinceMs, leaveQueue) => {
       const done = (error: CacheError | null): void => {
         leaveQueue(error === null)
         request.done(error)
       }
-      this.#attempt({ ...request, done, leaveQueue }, sinceMs + this.#context.forwardTimeoutMs)
+      this.#attempt({ ...request, done, leaveQueue, sinceMs })
     })
   }
 
-  #attempt(request: StartedRequest, deadlineMs: number): void {
+  #attempt(request: StartedRequest): void {
     const { clock, forwardTimeoutMs, ownership, store } = this.#context
+    const deadlineMs = request.sinceMs() + forwardTimeoutMs
     if (isCutOff(ownership) && request.keys.length > 0) {
       request.done(writesRefused())
       return
@@ -159,7 +163,7 @@ export class CrossSlotTransactions {
     const keys = this.#byPrimary(request.keys)
     request.timing?.wait(keys === null ? 'primary' : 'lock')
     if (keys === null) {
-      this.#retry(request, deadlineMs)
+      this.#retry(request)
       return
     }
     const entries = new LockedEntries(store)
@@ -226,7 +230,7 @@ export class CrossSlotTransactions {
     const request = { ...attempt.request, keys: attempt.request.keys.concat(found) }
     attempt.request = request
     if (keys.length === 0) {
-      // Nothing is locked yet, so the transaction can join the queue of its slots.
+      // Nothing is locked yet, so the script can wait in the queue. One without keys never does.
       request.leaveQueue(false)
       this.run(request)
       return
@@ -296,8 +300,8 @@ export class CrossSlotTransactions {
     })
   }
 
-  #retry(request: StartedRequest, deadlineMs: number): void {
-    this.#context.clock.after(TRANSACTION_RETRY_MS, () => this.#attempt(request, deadlineMs))
+  #retry(request: StartedRequest): void {
+    this.#context.clock.after(TRANSACTION_RETRY_MS, () => this.#attempt(request))
   }
 
   /**
@@ -345,7 +349,7 @@ export class CrossSlotTransactions {
    */
   #abort(attempt: Attempt, count: number, error: CacheError | null): void {
     this.#unlockAll(attempt, count)
-    if (error === null) this.#retry(attempt.request, attempt.deadlineMs)
+    if (error === null) this.#retry(attempt.request)
     else attempt.request.done(error)
   }
 
@@ -359,7 +363,7 @@ export class CrossSlotTransactions {
    * Primaries without writes are called too, to release their locks.
    */
   #commit(attempt: Attempt): void {
-    const { clock, forwardTimeoutMs } = this.#context
+    const { clock, forwardTimeoutMs, limits } = this.#context
     const { request, id, keys, entries } = attempt
     const ackMs = Math.floor(forwardTimeoutMs * CONFIRM_SHARE)
     request.timing?.enter(request.ack === AckMode.Local ? 'forward' : 'replicate')
@@ -371,8 +375,14 @@ export class CrossSlotTransactions {
     })
     // Check the size of every commit message before sending any. Otherwise one message might be too
     // large to send after other primaries have already committed.
-    if (byPrimary.some(({ writes }) => bytesOf(writes) > MAX_WRITTEN_BYTES)) {
-      this.#abort(attempt, keys.length, tooLarge('writes', MAX_WRITTEN_BYTES))
+    // A script that finds its keys may have fetched more than any one lock returns, but its writes
+    // must arrive before the locks expire.
+    const isFinding = request.finding !== undefined
+    const maxBytes = isFinding
+      ? Math.min(MAX_LOCKED_BYTES + limits.maxValueBytes, MAX_WRITTEN_BYTES)
+      : MAX_WRITTEN_BYTES
+    if (isFinding ? bytesOf(written) > maxBytes : byPrimary.some(({ writes }) => bytesOf(writes) > maxBytes)) {
+      this.#abort(attempt, keys.length, tooLarge('writes', maxBytes))
       return
     }
     const commit = (
@@ -390,8 +400,7 @@ export class CrossSlotTransactions {
       // lack it. Keys that have not changed are included: after deleting a missing key, the
       // client must not read an old value of that key from a stale replica.
       for (const key of request.keys) this.#replicaReads.keyWritten(slotOf(key), key, 0, key.length, nowMs)
-      if (results.length > 0 && results.every((result) => result === 'refused'))
-        this.#retry(request, attempt.deadlineMs)
+      if (results.length > 0 && results.every((result) => result === 'refused')) this.#retry(request)
       else request.done(errorOf(results))
     })
   }

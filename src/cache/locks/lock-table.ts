@@ -1,7 +1,7 @@
 /**
  * Lock table: the slots that requests over several slots have locked on this member. A locked slot
- * executes no other request, and is not transferred. A lock expires after `LOCK_MS` without a call,
- * and its holder can then no longer write.
+ * executes no other request for the holder's keys, and is not transferred. A lock expires after
+ * `LOCK_MS` without a call, and its holder can then no longer write.
  *
  * Requests for a lock are granted in the order of their deadlines. So a request that has to ask
  * again keeps its place, and one that holds locks at another member goes first.
@@ -25,6 +25,10 @@ export interface LockRequest {
   /** If a lock with this ID exists, the slots are added to it. */
   readonly id: string
   readonly slots: Iterable<number>
+  /**
+   * If set, operations on other keys pass the lock (`locked-keys.ts`). Not for an existing lock.
+   */
+  readonly keyHashes?: readonly number[] | undefined
   readonly waitMs: number
   /** `null` if the holder only reads. */
   readonly write: Write | null
@@ -150,6 +154,7 @@ export class LockTable {
       this.#locks.delete(id)
       this.#rest(lock, clock.now() - lock.sinceMs)
       ownership.unlockSlots(lock.slots)
+      this.#router.lockedKeys.delete(lock.slots)
       this.#router.retryQueued()
     }
     this.#grant()
@@ -229,7 +234,7 @@ export class LockTable {
     return 'wait'
   }
 
-  #lock({ request: { id, write, respond }, slots }: Waiting, nowMs: number): void {
+  #lock({ request: { id, keyHashes, write, respond }, slots }: Waiting, nowMs: number): void {
     const { ownership } = this.#context
     if (write !== null && write.ack !== AckMode.Local && slots.some((slot) => !ownership.canAcknowledge(slot))) {
       respond(new CacheError('NO_REPLICAS', 'no replica of a key can be reached: nothing was written'))
@@ -238,6 +243,7 @@ export class LockTable {
     const lock = this.#locks.getOrInsert(id, { id, slots: new Set(), sinceMs: nowMs, timer: null })
     for (const slot of slots) lock.slots.add(slot)
     ownership.lockSlots(slots)
+    if (keyHashes !== undefined) this.#router.lockedKeys.add(slots, new Set(keyHashes))
     this.renew(id)
     respond(lock)
   }

@@ -22,7 +22,7 @@ import type { EntryInfo, Store } from '../../store/index.ts'
 import type { Context } from '../context.ts'
 import { OperationRunner, type Writes } from '../execute/operation-runner.ts'
 import { Flag, Op, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
-import { LOCK_MS, MAX_LOCKED_KEYS } from '../options.ts'
+import { LOCK_MS, MAX_BLIND_OPERATIONS, MAX_LOCKED_KEYS } from '../options.ts'
 import type { Locked, LockedWrite } from '../remote/lock-calls.ts'
 import { keysOf } from '../remote/remote-request.ts'
 import { RemoteCollection, RemoteCommands } from './remote-collection.ts'
@@ -80,6 +80,8 @@ export class LockedEntries
   idleKeys: Buffer[] = []
   /** The keys that the current execution has used although they are not locked, by their names. */
   readonly unlockedKeys = new Map<string, Buffer>()
+  /** The operations on `unlockedKeys` since the current execution last found a key. */
+  #blindOperations = 0
   #hasLeases = false
   /** The time against which the transaction's current execution checks expiry, in ms since 1970. */
   nowMs = 0
@@ -156,6 +158,7 @@ export class LockedEntries
     this.#written.clear()
     this.idleKeys = []
     this.unlockedKeys.clear()
+    this.#blindOperations = 0
     this.commands.beginRound()
     for (const collection of this.#remote.values()) collection.beginRound()
     for (const [name, entry] of this.#locked) {
@@ -173,12 +176,23 @@ export class LockedEntries
     return this.#keys.size + this.unlockedKeys.size > MAX_LOCKED_KEYS
   }
 
-  /** Adds the keys of an operation to `unlockedKeys`, unless they are locked. */
+  /**
+   * Adds the keys of an operation to `unlockedKeys`, unless they are locked. Throws if the
+   * execution should end: it has too many keys, or may be in a loop that a key which seems missing
+   * cannot end.
+   */
   noteKeys(operation: Operation): void {
     for (const key of keysOf(operation)) {
       const name = key.toString('latin1')
-      if (!this.#keys.has(name)) this.unlockedKeys.getOrInsertComputed(name, () => Buffer.from(key))
+      if (this.#keys.has(name)) continue
+      if (this.unlockedKeys.has(name)) this.#blindOperations++
+      else {
+        this.unlockedKeys.set(name, Buffer.from(key))
+        this.#blindOperations = 0
+      }
     }
+    if (this.hasTooManyKeys) throw tooManyKeys()
+    if (this.#blindOperations > MAX_BLIND_OPERATIONS) throw new CacheError('TRY_AGAIN', 'the key is not locked yet')
   }
 
   /**
@@ -274,10 +288,8 @@ export class LockedRunner extends OperationRunner {
   }
 
   override run(operation: Operation, slot: number): Outcome {
-    if (this.#findsKeys) {
-      this.#entries.noteKeys(operation)
-      if (this.#entries.hasTooManyKeys) throw tooManyKeys()
-    } else if (!this.#entries.isDeclared(operation))
+    if (this.#findsKeys) this.#entries.noteKeys(operation)
+    else if (!this.#entries.isDeclared(operation))
       throw new CacheError('CROSS_SLOT', 'a transaction over several slots can only use the keys that it names')
     const remote = needsItems(operation) ? this.#entries.remoteAt(operation) : undefined
     if (remote === undefined) return Object.assign(super.run(operation, slot), { nowMs: this.nowMs() })

@@ -7,10 +7,10 @@ import { gather } from '../remote/member-calls.ts'
 import type { SlotChanges } from './slot-changes.ts'
 
 /**
- * Waits until the disk, and the replicas of the slots that were written, have the writes. Call it
- * after the lock was released, so that other requests need not wait too.
+ * Waits until the disk has the writes, and the replicas of `slots` too (default: those that were
+ * written). Call it after the lock was released, so that other requests need not wait too.
  */
-export type Confirm = (timeoutMs: number, done: Finished) => void
+export type Confirm = (timeoutMs: number, done: Finished, slots?: Iterable<number>) => void
 
 export class LockedWrites {
   readonly #context: Context
@@ -32,7 +32,7 @@ export class LockedWrites {
     if (ack === AckMode.Local) write(written)
     else acknowledge = ownership.unacknowledged(() => write(written))
     this.#changes.changed(written)
-    return (timeoutMs, done) => {
+    return (timeoutMs, done, slots = written) => {
       const confirm = (slot: number, answered: (confirmed: boolean) => void): void =>
         ownership.waitForAck(slot, ack === AckMode.All, timeoutMs, (confirmed) => {
           // Mark the writes as acknowledged as soon as the replicas of one slot have confirmed
@@ -43,7 +43,7 @@ export class LockedWrites {
         })
       const logged = this.#disk.unlessDropped(changes, done)
       const finished = written.size > 0 ? this.#disk.join(timeoutMs, logged) : logged
-      const awaited = ack === AckMode.Local ? [] : [...written]
+      const awaited = ack === AckMode.Local ? [] : [...slots]
       if (awaited.length === 0) acknowledge()
       gather(awaited, confirm, (all) => finished(all.includes(false) ? notConfirmed() : null))
     }

@@ -15,6 +15,7 @@
  * a lost response fails the requests that it concerns with `OUTCOME_UNKNOWN`.
  */
 import type { Timer } from '../../lib/clock.ts'
+import { hashOf } from '../../lib/hash.ts'
 import { CacheError } from '../../model/errors.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { CallFailure } from '../../transport/calls.ts'
@@ -23,11 +24,19 @@ import type { Counters } from '../counters.ts'
 import { DiskWait } from '../execute/disk-wait.ts'
 import { notConfirmed, unchangedError } from '../execute/executor.ts'
 import { AckMode } from '../operation.ts'
-import { LOCK_MS, LOCK_RETRY_MS, MAX_GROUP_BYTES, MAX_LOCK_WAIT_MS } from '../options.ts'
+import {
+  LOCK_MS,
+  LOCK_RETRY_MS,
+  MAX_GROUP_BYTES,
+  MAX_GROUP_RESULT_BYTES,
+  MAX_LOCK_WAIT_MS,
+  MIN_NAMING_SLOTS,
+} from '../options.ts'
 import { type CallDone, gather } from '../remote/member-calls.ts'
 import type { PartResults, PartsCall, PartsResponse, SentPart } from '../remote/part-calls.ts'
 import type { RequestRouter } from '../remote/request-router.ts'
 import type { ReplicaReads } from '../replica-reads.ts'
+import { MAX_UNIT_RESULT_BYTES } from '../response-room.ts'
 import type { PartJob } from './part-job.ts'
 import type { Part } from './parts.ts'
 import type { Primaries } from './primaries.ts'
@@ -58,18 +67,21 @@ export interface GroupEnd {
 interface Share {
   readonly name: string
   readonly slots: Set<number>
+  /** See `PartsCall.keyHashes`. */
+  keyHashes: readonly number[]
   parts: JobPart[]
   /** The index of the first part without a result. */
   next: number
   bytes: number
-  ack: AckMode
+  /** The executed parts whose confirmation by the replicas comes with the last response. */
+  unconfirmed: JobPart[]
   /** True while the primary may have locked the slots. */
   isLocked: boolean
   /** When the lock was granted or last renewed, by `Clock.now`. */
   renewedMs: number
 }
 
-const NO_SLOTS: readonly number[] = []
+const NONE: readonly number[] = []
 const NOT_GRANTED = Number.POSITIVE_INFINITY
 
 export class PartGroup {
@@ -87,6 +99,7 @@ export class PartGroup {
   #renewal: Timer | null = null
   /** True once a part may have been written. */
   #hasWritten = false
+  #resultBytes = 0
 
   constructor(group: GroupContext, first: PartJob, ended: (group: PartGroup, end: GroupEnd) => void) {
     this.#group = group
@@ -117,10 +130,11 @@ export class PartGroup {
         share = {
           name,
           slots: new Set(),
+          keyHashes: NONE,
           parts: [],
           next: 0,
           bytes: 0,
-          ack: job.ack,
+          unconfirmed: [],
           isLocked: false,
           renewedMs: NOT_GRANTED,
         }
@@ -134,6 +148,7 @@ export class PartGroup {
 
   start(): void {
     this.#shares.sort((a, b) => (a.name < b.name ? -1 : 1))
+    for (const share of this.#shares) share.keyHashes = keyHashesOf(share)
     this.#lock(0)
   }
 
@@ -144,12 +159,17 @@ export class PartGroup {
     const nowMs = clock.now()
     if (this.#shares.some(({ isLocked, renewedMs }) => isLocked && nowMs - renewedMs > LOCK_MS / 2)) this.#retry()
     else if (share === undefined) this.#commit()
-    else if (nowMs - this.#lockedMs > LOCK_MS) this.#retry()
+    else if (nowMs - this.#lockedMs > MAX_LOCK_WAIT_MS) this.#retry()
     else {
       // A group without a lock delays nobody, so it may wait longer for its first lock.
       const waitMs = i === 0 ? Math.max(1, Math.floor(this.#first.sinceMs + forwardTimeoutMs - nowMs)) : LOCK_MS / 2
       const parts = i === this.#shares.length - 1 && this.#executesAtOnce(share) ? this.#nextParts(share) : []
-      const call = { ...this.#callOf(share, parts, parts.length === 0), slots: [...share.slots], waitMs }
+      const call = {
+        ...this.#callOf(share, parts, parts.length === 0),
+        slots: [...share.slots],
+        keyHashes: share.keyHashes,
+        waitMs,
+      }
       const responseMs = parts.length === 0 ? LOCK_MS / 2 : i === 0 ? forwardTimeoutMs / 2 : 1.5 * LOCK_MS
       if (i > 0) this.#renewal ??= clock.after(LOCK_MS / 4, this.#renew)
       share.isLocked = true
@@ -164,7 +184,8 @@ export class PartGroup {
    * held until it responds, so it must wait for no replica or disk. It must also be known to be up,
    * because a request for a lock can be repeated after a failure, and a write cannot.
    */
-  #executesAtOnce({ name, bytes, ack }: Share): boolean {
+  #executesAtOnce({ name, bytes }: Share): boolean {
+    const { ack } = this.#first
     const isOnly = this.#shares.length === 1
     if (name === this.#context.name()) return isOnly
     const respondsAtOnce = ack === AckMode.Local && !new DiskWait(this.#context.store).isOn
@@ -231,24 +252,18 @@ export class PartGroup {
   }
 
   /** Sends the remaining parts of a share, until all have a result or a call fails. */
-  #execute(share: Share, done: () => void, mayLackRoom: boolean = false): void {
+  #execute(share: Share, done: () => void): void {
     const { clock, forwardTimeoutMs } = this.#context
-    const parts = this.#nextParts(share)
-    // Large results wait for their client's memory, but only briefly, because the slots are locked.
-    const lacksRoom = mayLackRoom && parts[0]?.job.hasRoom() === false
-    if (lacksRoom && clock.now() - this.#lockedMs < LOCK_MS / 2) {
-      clock.after(LOCK_RETRY_MS, () => this.#execute(share, done, true))
-      return
-    }
-    const call = this.#callOf(share, lacksRoom ? parts.slice(0, 1) : parts, false, lacksRoom)
+    const call = this.#callOf(share, this.#nextParts(share), false)
     this.#send(share, call, forwardTimeoutMs, (failure, response) => {
       if (response === null || !('results' in response)) {
         if (call.writes && isUnknown(failure)) this.#lost(share)
+        for (const { job } of share.unconfirmed) job.partEnded(notConfirmed())
         done()
         return
       }
       this.#received(share, call, response)
-      const resume = (): void => this.#execute(share, done, response.sentBytes !== call.heardBytes)
+      const resume = (): void => this.#execute(share, done)
       if (!share.isLocked) done()
       else if (response.results.length > 0 || response.sentBytes !== call.heardBytes) clock.queue.add(resume)
       // The primary's earlier results for this member still wait for a replica or the disk.
@@ -269,19 +284,20 @@ export class PartGroup {
     return parts.slice(next, end)
   }
 
-  #callOf(share: Share, parts: readonly JobPart[], keepsLock: boolean, lacksRoom: boolean = false): PartsCall {
+  #callOf(share: Share, parts: readonly JobPart[], keepsLock: boolean): PartsCall {
     const sentOf = ({ job, part }: JobPart): SentPart => {
       const { origin, noTouch, isRepeat } = job.request
-      const refusesValues = lacksRoom || job.isOverLimit
+      const refusesValues = job.resultBytes > MAX_UNIT_RESULT_BYTES || this.#resultBytes > MAX_GROUP_RESULT_BYTES
       return { slot: part.slot, origin, noTouch, isRepeat, refusesValues, body: part.encode() }
     }
     return {
       id: this.#id,
-      slots: NO_SLOTS,
+      slots: NONE,
+      keyHashes: NONE,
       waitMs: 0,
       writes: this.#first.writes,
       keepsLock: keepsLock || share.next + parts.length < share.parts.length,
-      ack: share.ack,
+      ack: this.#first.ack,
       heardBytes: this.#group.router.responseWindow(share.name).heardBytes,
       parts: parts.map(sentOf),
     }
@@ -298,14 +314,16 @@ export class PartGroup {
     share.next += answered.length
     share.isLocked = call.keepsLock || answered.length < call.parts.length
     if (share.isLocked) this.#group.router.responseWindow(share.name).heardBytes = sentBytes
-    // The replicas would delay each further call too, and its requests fail in any case.
-    if (error !== null) share.ack = AckMode.Local
     this.#hasWritten ||= call.writes && answered.length > 0
     this.#noteWrites(share, answered)
+    const isConfirmed = call.ack === AckMode.Local || !share.isLocked
     for (const [i, { job, part }] of answered.entries()) {
-      job.received(part, results[i] as Buffer)
-      job.partEnded(job.writes ? (error ?? (share.ack === job.ack ? null : notConfirmed())) : null)
+      const result = results[i] as Buffer
+      this.#resultBytes += result.length
+      job.received(part, result)
     }
+    for (const one of answered) share.unconfirmed.push(one)
+    if (isConfirmed) for (const { job } of share.unconfirmed.splice(0)) job.partEnded(error)
   }
 
   #lost(share: Share): void {
@@ -335,6 +353,11 @@ export class PartGroup {
     const haveRoutesChanged = this.#context.ownership.routeVersion !== this.#routeVersion
     this.#ended(this, { jobs: [...this.#jobs], left, haveRoutesChanged })
   }
+}
+
+function keyHashesOf({ slots, parts }: Share): readonly number[] {
+  if (slots.size < MIN_NAMING_SLOTS || parts.some(({ part }) => part.usesOtherKeys)) return NONE
+  return parts.flatMap(({ part }) => part.keys().map((key) => hashOf(key, 0, key.length)))
 }
 
 /** Whether a call that has failed in this way may have been executed. */

@@ -3,7 +3,7 @@ import { afterPartialEffect, type CacheError } from '../../model/errors.ts'
 import type { Timing } from '../../model/timing.ts'
 import { worstOf } from '../many-operations.ts'
 import { AckMode } from '../operation.ts'
-import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES, UNKNOWN_BYTES } from '../response-room.ts'
+import { type ResponseRoom, SMALL_RESULT_BYTES } from '../response-room.ts'
 import type { Part, PartedRequest } from './parts.ts'
 
 export class PartJob {
@@ -12,6 +12,9 @@ export class PartJob {
   readonly ack: AckMode
   readonly bytes: number
   readonly arrivedMs: number
+  /** The memory for the results. `null` if none is reserved. */
+  room: ResponseRoom | null
+  resultBytes = 0
   /**
    * When the request's timeout began, by `Clock.now`. Progress ahead of it restarts the timeout.
    */
@@ -22,13 +25,12 @@ export class PartJob {
   hasEnded = false
   /** When the job ended without an error, by `Clock.now`. */
   succeededMs = Number.NEGATIVE_INFINITY
-  /** True once the request has its response. Its remaining parts are not executed. */
+  /** True once the job has its response or was withdrawn. Its parts are not executed any more. */
   isAnswered = false
   wasSplit = false
   #error: CacheError | null = null
   #open: number
   #hasResult = false
-  #resultBytes = 0
 
   constructor(request: PartedRequest, nowMs: number) {
     const { parts, ack } = request
@@ -38,6 +40,7 @@ export class PartJob {
     this.bytes = parts.reduce((sum, { bytes }) => sum + bytes, 0)
     this.arrivedMs = this.sinceMs = nowMs
     this.#open = parts.length
+    this.room = request.room
   }
 
   /** `null` after the response, because the client then reuses the object. */
@@ -49,27 +52,23 @@ export class PartJob {
     return this.#error !== null
   }
 
-  /** True if the results so far are over the limit of one reply. */
-  get isOverLimit(): boolean {
-    return this.#resultBytes > MAX_UNIT_RESULT_BYTES
-  }
-
-  /** Whether the client's memory can take further results. */
-  hasRoom(): boolean {
-    return this.request.room?.take(UNKNOWN_BYTES) !== false
+  /** Takes the job out of the queue before it has begun. Returns the job that replaces it. */
+  withdraw(): PartJob {
+    this.isAnswered = true
+    return new PartJob(this.request, this.arrivedMs)
   }
 
   /** Forgets the results of a job that only reads, or has none, before it is executed again. */
   restart(): void {
     this.#open = this.request.parts.length
-    this.#resultBytes = 0
+    this.resultBytes = 0
   }
 
   received(part: Part, result: Buffer): void {
-    const { room } = this.request
+    const { room } = this
     this.#hasResult = true
-    this.#resultBytes += result.length
-    if (this.#resultBytes > SMALL_RESULT_BYTES || room?.isBehind) room?.collected(this.#resultBytes)
+    this.resultBytes += result.length
+    if (this.resultBytes > SMALL_RESULT_BYTES || room?.isBehind) room?.collected(this.resultBytes)
     part.onResult(result)
   }
 

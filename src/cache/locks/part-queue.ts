@@ -4,7 +4,7 @@
  * Requests that share a slot take effect in the order of their arrival. So a connection can begin
  * several of them without waiting for replies. All requests that may begin at the end of an
  * event-loop turn form a group, which locks its slots once (group commit). `group-pace.ts` decides
- * how long they collect.
+ * how long they collect, and `part-memory.ts` how many may begin.
  *
  * The timeout of a request starts again when a request ahead of it succeeds, and while slots move.
  * So a queue that advances fails nobody, and one that stands still times out as usual.
@@ -18,11 +18,13 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import type { Context } from '../context.ts'
 import { isCutOff, writesRefused } from '../execute/operation-check.ts'
 import { beginEach } from '../many-operations.ts'
-import { MAX_GROUP_BYTES, TRANSACTION_RETRY_MS } from '../options.ts'
+import { MAX_GROUP_BYTES, RESPONSE_WINDOW_BYTES, TRANSACTION_RETRY_MS } from '../options.ts'
 import { ABANDONED, isAbandoned } from '../requester.ts'
+import { UNKNOWN_BYTES } from '../response-room.ts'
 import { GroupPace } from './group-pace.ts'
 import { type GroupContext, type GroupEnd, type JobPart, PartGroup } from './part-group.ts'
 import { PartJob } from './part-job.ts'
+import { PartMemory } from './part-memory.ts'
 import type { PartedRequest, RunPartAlone } from './parts.ts'
 import { primaryOf } from './primaries.ts'
 
@@ -35,6 +37,7 @@ export class PartQueue {
   /** By slot: the latest job, unless it has ended. */
   readonly #latest: (PartJob | undefined)[] = new Array(SLOT_COUNT).fill(undefined)
   readonly #pace: GroupPace
+  readonly #memory = new PartMemory((job) => this.#enqueue(job))
   readonly #beginSoon: () => void
   readonly #beginLater: () => void
 
@@ -50,6 +53,12 @@ export class PartQueue {
 
   add(request: PartedRequest): void {
     const job = new PartJob(request, this.#context.clock.cachedNow())
+    if (!this.#memory.keeps(job)) this.#enqueue(job)
+  }
+
+  #enqueue(job: PartJob): void {
+    const { request } = job
+    job.sinceMs = this.#context.clock.cachedNow()
     const earlier = new Set<PartJob>()
     for (const { slot } of request.parts) {
       const latest = this.#latest[slot]
@@ -57,7 +66,7 @@ export class PartQueue {
       this.#latest[slot] = job
     }
     job.earlier = [...earlier]
-    request.timing?.wait('lock', job.arrivedMs)
+    request.timing?.wait('lock', job.sinceMs)
     this.#waiting.push(job)
     this.#beginSoon()
   }
@@ -69,13 +78,19 @@ export class PartQueue {
     const left: PartJob[] = []
     const groups: PartGroup[] = []
     let group: PartGroup | undefined
+    let expectedBytes = 0
     this.#waiting = []
-    for (const job of jobs) {
+    for (const [i, job] of jobs.entries()) {
       const isFirst = job.earlier.every(({ hasEnded }) => hasEnded)
       if (isFirst && this.#dropIfLate(job)) continue
       const joins = group?.takes(job) === true && group.bytes + job.bytes <= MAX_GROUP_BYTES
       const mayBegin = isFirst || (joins && job.earlier.every((other) => other.hasEnded || group?.has(other)))
-      const primaries = mayBegin ? this.#primariesOf(job) : null
+      const fits = expectedBytes < RESPONSE_WINDOW_BYTES
+      if (mayBegin && fits && !job.isAnswered && job.room?.take(UNKNOWN_BYTES) === false) {
+        this.#memory.park(job, jobs.slice(i + 1).concat(this.#waiting))
+        this.#beginSoon()
+      }
+      const primaries = mayBegin && fits && !job.isAnswered ? this.#primariesOf(job) : null
       if (primaries === null) left.push(job)
       else if (primaries.some((name) => this.#groupContext.primaries.lacksParts(name))) {
         if (isFirst) this.#split(job)
@@ -86,10 +101,12 @@ export class PartQueue {
           groups.push(group)
         }
         group.add(job, primaries)
+        expectedBytes += this.#memory.expectedBytes(job)
       }
     }
     // A response in the loop may have added jobs.
     this.#waiting = left.concat(this.#waiting)
+    if (expectedBytes >= RESPONSE_WINDOW_BYTES) this.#beginSoon()
     for (const one of groups) this.#pace.started(one)
     for (const one of groups) one.start()
   }
@@ -185,7 +202,8 @@ export class PartQueue {
   #end(job: PartJob): void {
     job.hasEnded = true
     job.earlier = []
-    if (!job.hasFailed) job.succeededMs = this.#context.clock.cachedNow()
+    this.#memory.ended(job)
+    if (job.resultBytes > 0 && !job.hasFailed) job.succeededMs = this.#context.clock.cachedNow()
     for (const { slot } of job.request.parts) if (this.#latest[slot] === job) this.#latest[slot] = undefined
     if (this.#waiting.length > 0) this.#beginSoon()
   }

@@ -6,6 +6,7 @@
  * runner stops after `MAX_BATCH_EXECUTION_MS`, or when the response window is full. The slots then
  * stay locked, and the caller sends the remaining parts again.
  */
+import type { UnitAdmission } from '../../model/atomic-unit.ts'
 import { CacheError } from '../../model/errors.ts'
 import type { Term } from '../../placement/index.ts'
 import type { AtomicHandler, Execute } from '../cache.ts'
@@ -39,6 +40,8 @@ const NO_KEYS: readonly Buffer[] = []
 export class PartRunner {
   readonly #context: Context
   readonly #parts: PartRunnerContext
+  /** The locks that were granted without free memory. Their scripts get none above the limit. */
+  readonly #fullLocks = new WeakSet<Lock>()
 
   constructor(parts: PartRunnerContext) {
     const { context } = parts
@@ -73,11 +76,13 @@ export class PartRunner {
       else if (lock instanceof CacheError) respond(lock)
       else {
         const [isFull, isDiskFailing] = [writes && locks.isFull(lock), writes && gate.refuses]
+        if (isFull) this.#fullLocks.add(lock)
         if (call.parts.length > 0 && !isFull && !isDiskFailing) this.#run(from, call, respond)
         else respond({ ...this.#resultsOf(from, [], null), isFull, isDiskFailing })
       }
     }
-    locks.acquire({ id, slots, waitMs, write: writes ? writeOf(call, slots, 0) : null, respond: locked })
+    const keyHashes = call.keyHashes.length > 0 ? call.keyHashes : undefined
+    locks.acquire({ id, slots, keyHashes, waitMs, write: writes ? writeOf(call, slots, 0) : null, respond: locked })
   }
 
   /** Returns the slots of which this member is not the primary, by their terms. */
@@ -104,7 +109,7 @@ export class PartRunner {
     const write = writes ? { ...writeOf(call, [largest.slot], largest.body.length), isCommit: true } : null
     locks.whenWritable(id, write, (lock) => {
       if (lock === null) respond({ moved: new Map() })
-      else if (parts.every(({ slot }) => lock.slots.has(slot))) this.#execute(from, call, respond)
+      else if (parts.every(({ slot }) => lock.slots.has(slot))) this.#execute(from, call, lock, respond)
       else {
         locks.release(id)
         respond(new CacheError('CROSS_SLOT', 'a part of a request uses a slot that is not locked'))
@@ -112,18 +117,19 @@ export class PartRunner {
     })
   }
 
-  #execute(from: string, call: PartsCall, respond: Respond): void {
+  #execute(from: string, call: PartsCall, lock: Lock, respond: Respond): void {
     const { clock, forwardTimeoutMs } = this.#context
     const { locks, messages, router, writes } = this.#parts
     const window = router.responseWindow(from)
     const endMs = clock.now() + MAX_BATCH_EXECUTION_MS
     const { published } = messages
     const results: Buffer[] = []
+    const admission = this.#fullLocks.has(lock) ? 'undecided' : 'admitted'
     let bytes = 0
     const confirm = writes.run(call.ack, (written) => {
       for (const part of call.parts) {
         if (!window.admits(call.heardBytes) || (results.length > 0 && clock.now() > endMs)) break
-        const result = this.#resultOf(part)
+        const result = this.#resultOf(part, admission)
         results.push(result)
         window.produced(bytes, bytes + result.length)
         bytes += result.length
@@ -131,23 +137,26 @@ export class PartRunner {
       }
     })
     const lastMessage = messages.published
-    if (call.keepsLock || results.length < call.parts.length) locks.renew(call.id)
+    const keepsLock = call.keepsLock || results.length < call.parts.length
+    if (keepsLock) locks.renew(call.id)
     else locks.release(call.id)
-    confirm((forwardTimeoutMs / 2) * CONFIRM_SHARE, (error) => {
+    const confirmed = (error: CacheError | null): void => {
       const finish = (): void => {
         window.sent(bytes)
         respond(this.#resultsOf(from, results, error))
       }
       if (lastMessage === published) finish()
       else messages.after(lastMessage, finish)
-    })
+    }
+    // The replicas confirm all parts at the end, because a slow one must not prolong the lock.
+    confirm((forwardTimeoutMs / 2) * CONFIRM_SHARE, confirmed, keepsLock ? [] : lock.slots)
   }
 
-  #resultOf(part: SentPart): Buffer {
+  #resultOf(part: SentPart, admission: UnitAdmission): Buffer {
     const { noTouch, refusesValues, body } = part
     const handler = this.#parts.atomicRequests.handler as AtomicHandler
     let result: Buffer = body
-    this.#context.store.unit.run('admitted', () =>
+    this.#context.store.unit.run(admission, () =>
       this.#parts.runUnit(part, (execute) => {
         const adapted: Execute = (operation) => {
           if (noTouch && (operation.code === Op.Get || operation.code === Op.ReadString))

@@ -3,6 +3,7 @@
  *
  *     call      text id | u8 flags (1 writes, 2 keeps the lock) | u8 ack | u32 ms to wait |
  *               u48 count of the response window | u16 n | n x u16 slot to lock |
+ *               u32 n | n x u32 hash of a key |
  *               u32 n | n x (u8 flags (1 no touch, 2 no values, 4 repeat) | u16 slot | text origin |
  *               block)
  *     response  u8 0 | u8 flags (1 full, 2 disk failing) | u48 count of the response window |
@@ -37,6 +38,8 @@ export interface PartsCall {
   readonly id: string
   /** The slots to lock first. Empty if the caller has the lock already. */
   readonly slots: readonly number[]
+  /** The hashes of all keys that the caller will use in these slots. Empty if it may use any. */
+  readonly keyHashes: readonly number[]
   readonly waitMs: number
   /** Whether any part under this lock writes. */
   readonly writes: boolean
@@ -51,7 +54,7 @@ export interface PartsCall {
 export interface PartResults {
   /** The results of the first parts. If any part is left, the slots stay locked. */
   readonly results: readonly Buffer[]
-  /** Set if the writes were executed, but replicas or the disk have not confirmed them. */
+  /** Set if the disk has not confirmed these parts, or the replicas all parts under the lock. */
   readonly error: CacheError | null
   /** If one of these is true in the response to a request for a lock, no part was executed. */
   readonly isFull: boolean
@@ -79,10 +82,15 @@ const HEAD_BYTES = 96
 const PART_HEAD_BYTES = 8
 
 const request: Codec<PartsCall> = {
-  encode: ({ id, slots, waitMs, writes, keepsLock, ack, heardBytes, parts }) => {
-    const bytes = parts.reduce((sum, { body }) => sum + PART_HEAD_BYTES + body.length, HEAD_BYTES + 2 * slots.length)
+  encode: ({ id, slots, keyHashes, waitMs, writes, keepsLock, ack, heardBytes, parts }) => {
+    const bytes = parts.reduce(
+      (sum, { body }) => sum + PART_HEAD_BYTES + body.length,
+      HEAD_BYTES + 2 * slots.length + 4 * keyHashes.length,
+    )
     const writer = new ByteWriter(bytes).text(id).u8((writes ? WRITES : 0) | (keepsLock ? KEEPS_LOCK : 0))
     writeSlots(writer.u8(ack).u32(waitMs).u48(heardBytes), slots)
+    writer.u32(keyHashes.length)
+    for (const hash of keyHashes) writer.u32(hash)
     writer.u32(parts.length)
     for (const { slot, origin, noTouch, isRepeat, refusesValues, body } of parts) {
       writer.u8((noTouch ? NO_TOUCH : 0) | (refusesValues ? REFUSES_VALUES : 0) | (isRepeat ? REPEAT : 0))
@@ -95,6 +103,8 @@ const request: Codec<PartsCall> = {
     const [id, flags, ack, waitMs, heardBytes] = [reader.text(), reader.u8(), reader.u8(), reader.u32(), reader.u48()]
     if (ack > AckMode.All) throw new MalformedError(`there is no acknowledgement mode ${ack}`)
     const slots = readSlots(reader)
+    const keyHashes: number[] = []
+    for (let left = reader.u32(); left > 0; left--) keyHashes.push(reader.u32())
     const parts: SentPart[] = []
     for (let left = reader.u32(); left > 0; left--) {
       const bits = reader.u8()
@@ -108,7 +118,7 @@ const request: Codec<PartsCall> = {
       })
     }
     const [writes, keepsLock] = [(flags & WRITES) !== 0, (flags & KEEPS_LOCK) !== 0]
-    return { id, slots, waitMs, writes, keepsLock, ack: ack as AckMode, heardBytes, parts }
+    return { id, slots, keyHashes, waitMs, writes, keepsLock, ack: ack as AckMode, heardBytes, parts }
   },
 }
 

@@ -128,7 +128,7 @@ export class Fence {
     // While this member is fenced, it does not check whether its peers have stopped acknowledging.
     // If the process was paused, their acknowledgements may have arrived but still be unread.
     if (nowMs < this.#untilMs) return
-    const silentMs = nowMs - this.#replicas.heardMs()
+    const silentMs = Math.max(0, nowMs - this.#replicas.heardMs())
     const silent = Number.isFinite(silentMs) && silentMs >= ISOLATED_MS
     if (silent === this.#silent) return
     this.#silent = silent

@@ -7,6 +7,7 @@ import type { Execute } from '../../../src/cache/cache.ts'
 import type { ClusterCache } from '../../../src/cache/cluster-cache.ts'
 import { type Waiter, type Write, WriteGate, writeOf, writeOfFunction } from '../../../src/cache/execute/write-gate.ts'
 import { LockTable } from '../../../src/cache/locks/lock-table.ts'
+import { LockedKeys } from '../../../src/cache/locks/locked-keys.ts'
 import { LockedWrites } from '../../../src/cache/locks/locked-writes.ts'
 import { SlotChanges } from '../../../src/cache/locks/slot-changes.ts'
 import { SlotLocks } from '../../../src/cache/locks/slot-locks.ts'
@@ -382,7 +383,12 @@ function lockScene() {
     delayOf: (write: Write | null) => (delays && write !== null && sizes.push(write.bytes) ? 'new-replica' : null),
     wait: (write: Write, _: string, waiter: Waiter) => waiting.push([write, waiter]),
   }
-  const router = { admission: (slot: number) => member.admission(slot), hasQueue: () => false, retryQueued() {} }
+  const router = {
+    admission: (slot: number) => member.admission(slot),
+    hasQueue: () => false,
+    lockedKeys: new LockedKeys(),
+    retryQueued() {},
+  }
   const [context, writeGate] = [member.context(), gate as unknown as WriteGate]
   const table = new LockTable(context, router as unknown as RequestRouter, writeGate)
   const locks = new SlotLocks(context, table, new LockedWrites(context, new SlotChanges(context)), writeGate)

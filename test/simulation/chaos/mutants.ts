@@ -516,7 +516,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'slots-not-locked': {
     consequence: 'transactions over several slots see parts of each other, and lose updates',
-    rewrites: [{ file: 'cache/locks/slot-locks.ts', find: 'ownership.lockSlots(slots)', replace: '' }],
+    rewrites: [{ file: 'cache/locks/lock-table.ts', find: 'ownership.lockSlots(slots)', replace: '' }],
     seed: 1,
   },
   'scripts-retried': {
@@ -851,5 +851,11 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [{ file: 'commands/scripts/script-runner.ts', find: 'keyless.asksMembers ||', replace: 'true ||' }],
     file: 'scripts-without-keys.test.ts',
     test: 'concurrent scripts lose no update',
+  },
+  'locked-keys-spared': {
+    consequence: 'a read of one key passes the lock of a bulk transaction on that key',
+    rewrites: [{ file: 'cache/locks/locked-keys.ts', find: '=== false &&', replace: '!== undefined &&' }],
+    file: 'lock-bystanders.test.ts',
+    test: 'a bulk transaction holds up the requests for its keys',
   },
 }
