@@ -135,7 +135,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'failover-without-pre-vote': {
     consequence: 'a member that returns from an isolation empties the slots of a primary that it considers dead',
     rewrites: [{ file: 'replication/ownership/failover.ts', find: '2 * count > responses.size', replace: 'false' }],
-    seed: 122802,
+    file: '../replication/ownership/failover.test.ts',
+    test: 'a silent owner keeps its slot while another member reaches it',
   },
   'failover-while-leaving': {
     consequence: 'members take over the slots of a leaving primary before the end of its stream has arrived',
@@ -678,7 +679,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: '',
       },
     ],
-    seed: 71,
+    file: 'silent-replica.test.ts',
+    test: 'a crash 15 s after the link to the replica broke brings no old value back',
   },
   'message-ends-in-unit': {
     consequence: 'a replica shows half of a transaction, and keeps it after a failover',
@@ -772,7 +774,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       { file: 'cache/replica-reads.ts', find: 'this.#writtenMs[slot] as number', replace: 'Number.NEGATIVE_INFINITY' },
     ],
-    seed: 3,
+    seed: 2,
   },
   'search-before-own-write': {
     consequence: 'a search that accepts replicas misses a write of its client',
