@@ -52,7 +52,9 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
     .version(packageJson.version)
     .enablePositionalOptions()
     .exitOverride()
-    .configureOutput({ outputError: (text, write) => write(withoutSecrets(text).replace(/^error: /, 'ERROR: ')) })
+    .configureOutput({
+      outputError: (text) => terminal.say(withoutSecrets(text.trimEnd()).replace(/^error: /, 'ERROR: ')),
+    })
     .addHelpText('after', AFTERWORD)
   const shell: Shell = { program, terminal, exitCode: EXIT.ok }
   addServerCommands(shell)

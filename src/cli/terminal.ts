@@ -3,6 +3,10 @@
  *
  * If the reader of stdout closes the pipe, as `head` does, the process ends without an error. Any
  * other error of stdout ends the process with an error. Errors of stderr are ignored.
+ *
+ * Clients choose keys, values and names, and must not be able to control the operator's terminal
+ * with them. So all output to a terminal has its control characters escaped, except for line feeds
+ * and tabs. Pipes and files receive the exact bytes.
  */
 import { once } from 'node:events'
 import { createInterface } from 'node:readline/promises'
@@ -39,16 +43,13 @@ export class Terminal {
     return process.stdin
   }
 
-  get output(): NodeJS.WritableStream {
-    return this.#stdout
-  }
-
   /**
    * Writes results to stdout. The promise resolves when the stream can accept more data
    * (backpressure).
    */
   async write(bytes: string | Uint8Array): Promise<void> {
-    if (!this.#stdout.write(bytes)) await once(this.#stdout, 'drain')
+    const shown = this.#stdout.isTTY ? harmless(Buffer.from(bytes).toString()) : bytes
+    if (!this.#stdout.write(shown)) await once(this.#stdout, 'drain')
   }
 
   async writeJson(value: unknown): Promise<void> {
@@ -57,7 +58,7 @@ export class Terminal {
 
   /** Writes a line to stderr. */
   say(line: string): void {
-    this.#stderr.write(`${line}\n`)
+    this.#stderr.write(`${this.watched ? harmless(line) : line}\n`)
   }
 
   /**
@@ -77,4 +78,12 @@ export class Terminal {
     this.say(`ERROR: ${error.message}`)
     process.exit(EXIT.usage)
   }
+}
+
+/** JSON leaves only the control characters from U+007F unescaped. Their form here is valid JSON. */
+function harmless(text: string): string {
+  return text.replace(/[^\P{Cc}\n\t]/gu, (found) => {
+    const hex = found.charCodeAt(0).toString(16).padStart(2, '0')
+    return found < ' ' ? `\\x${hex}` : `\\u00${hex}`
+  })
 }

@@ -131,10 +131,7 @@ function prefix({ name, database, isNested }: Prefix): string {
   return `${isNested ? '  ' : ''}${key({ name: name || '(no prefix)', database })}`
 }
 
-/**
- * Escapes control characters. Clients choose keys and names, and must not be able to control the
- * operator's terminal with them.
- */
+/** Escapes control characters, even line breaks, so that a cell stays in its row and column. */
 function printable(text: string): string {
   return text.replace(/\p{Cc}/gu, (found) => `\\x${found.charCodeAt(0).toString(16).padStart(2, '0')}`)
 }
