@@ -11,7 +11,7 @@ import { stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { needsLogin, type Options } from '../config/index.ts'
 import { isLoopback } from '../lib/address.ts'
-import { parseCertificate } from '../lib/certificate.ts'
+import { certificateParser } from '../lib/certificate.ts'
 import type { Clock } from '../lib/clock.ts'
 import { watchFiles } from '../lib/file-watcher.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -92,11 +92,12 @@ export class MemberKeys {
     }
     let certificate: MemberCertificate | null = null
     if (memberCertificates !== null) {
+      const parseCertificate = certificateParser(clock, logger)
       const files = {
         name: 'the certificate for members',
         paths: ['tls.crt', 'tls.key', 'ca.crt'].map((file) => join(memberCertificates, file)),
         parse: (contents: readonly string[]) => ({
-          certificate: parseCertificate(contents, clock.wallMs()),
+          certificate: parseCertificate(contents),
           name: `members.${clusterId}`,
         }),
         changed: (renewed: MemberCertificate) => own.streams.renew(renewed),

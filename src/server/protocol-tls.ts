@@ -4,7 +4,7 @@
  */
 import type { Options } from '../config/index.ts'
 import { ClientTls } from '../connections/client-tls.ts'
-import { type Certificate, parseCertificate } from '../lib/certificate.ts'
+import { type Certificate, certificateParser } from '../lib/certificate.ts'
 import type { Clock } from '../lib/clock.ts'
 import { watchFiles } from '../lib/file-watcher.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -47,7 +47,7 @@ export class ProtocolTls {
       {
         name: 'the certificate for clients',
         paths: [tlsCertFile, tlsKeyFile, ...(tlsCaFile === null ? [] : [tlsCaFile])],
-        parse: (contents) => parseCertificate(contents, clock.wallMs()),
+        parse: certificateParser(clock, logger),
         changed: (renewed) => tls.#replace(renewed),
       },
       clock,

@@ -2,8 +2,10 @@
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { parseCertificate } from '../../src/lib/certificate.ts'
+import { certificateParser, parseCertificate } from '../../src/lib/certificate.ts'
+import { SILENT } from '../../src/lib/logger.ts'
 import { type CertificateFiles, TestCa } from '../support/certificates.ts'
+import { EPOCH_MS, FakeClock } from '../support/fake-clock.ts'
 import { missingOpenssl, skipIf } from '../support/skip.ts'
 
 const test = skipIf(missingOpenssl(), suite('certificate'))
@@ -23,8 +25,7 @@ test.before(() => {
 
 function refusal(contents: readonly string[], afterDays: number = 0): string {
   try {
-    parseCertificate(contents, Date.now() + afterDays * DAY_MS)
-    return 'valid'
+    return parseCertificate(contents, Date.now() + afterDays * DAY_MS).chainProblem ?? 'valid'
   } catch (error) {
     return (error as Error).message
   }
@@ -68,6 +69,28 @@ test('a file that ends within a certificate is rejected', () => {
     assert.is(refusal([cut, web.key]), 'certificate 2 of the certificate file is corrupt or incomplete')
     assert.is(refusal([web.cert, web.key, cut]), 'certificate 2 of the CA file is corrupt or incomplete')
   }
+})
+
+test('a chain with an expired extra certificate is used with a warning, but replaces no valid chain', () => {
+  const extra = read(ca.issue('extra', 3).cert)
+  const clock = new FakeClock()
+  clock.advance(Date.now() - EPOCH_MS)
+  const warnings: string[] = []
+  const logger = { ...SILENT, warn: (fields: object): void => void warnings.push(JSON.stringify(fields)) }
+  const running = certificateParser(clock, logger)
+  running([web.cert + extra, web.key])
+  assert.equal(warnings, [])
+  clock.advance(4 * DAY_MS)
+  const restarted = certificateParser(clock, logger)
+  assert.is(restarted([web.cert + extra, web.key]).key, web.key)
+  assert.match(warnings.join(), 'intermediate certificate 1 expired on')
+  for (const parse of [running, restarted]) {
+    assert.is(parse([other.cert + extra, other.key]).key, other.key, 'a renewal may keep the extra certificate')
+    parse([web.cert, web.key])
+    assert.throws(() => parse([other.cert + extra, other.key]), /^intermediate certificate 1 expired on/)
+  }
+  clock.advance(30 * DAY_MS)
+  assert.throws(() => certificateParser(clock, logger)([web.cert, web.key]), /^the certificate expired on/)
 })
 
 test.run()
