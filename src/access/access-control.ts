@@ -174,9 +174,9 @@ export class AccessControl {
    * whether the user exists. `local` says whether the client runs on this machine.
    */
   login(name: string, password: Buffer, local: boolean = false): User | null {
-    const hash = Buffer.from(sha256(password), 'hex')
     const user = this.user(name)
-    if (!(user ?? this.#nobody).hasPassword(hash) || user === null) return null
+    const matches = hashesOf(password).filter((hash) => (user ?? this.#nobody).hasPassword(hash))
+    if (matches.length === 0 || user === null) return null
     // If no users are configured, any password matches. So the login grants only the rights of a
     // client that has not logged in.
     return this.#configured ? user : this.anonymous(local)
@@ -187,10 +187,10 @@ export class AccessControl {
    * user has this password. O(users).
    */
   loginWithPassword(password: Buffer): User | null {
-    const hash = Buffer.from(sha256(password), 'hex')
+    const hashes = hashesOf(password)
     const found = this.users
       .filter(({ rules }) => rules.enabled && !rules.withoutPassword)
-      .filter((user) => user.hasPassword(hash))
+      .filter((user) => hashes.some((hash) => user.hasPassword(hash)))
     return found.length === 1 ? (found[0] as User) : null
   }
 
@@ -216,6 +216,17 @@ export class AccessControl {
   administrates(command: string): boolean {
     return !this.#remoteUser.mayRun(command) || command === CONFIG_SET || command.startsWith('flush')
   }
+}
+
+/**
+ * Returns the hashes that a client's password may match. Many applications send a secret's file as
+ * it is, so the password also counts without the byte order mark and the line end, which a member
+ * drops from the same file.
+ */
+function hashesOf(password: Buffer): Buffer[] {
+  const line = password.toString('latin1').replace(/^\xef\xbb\xbf|\r?\n$/g, '')
+  const forms = line.length === password.length ? [password] : [password, Buffer.from(line, 'latin1')]
+  return forms.map((form) => Buffer.from(sha256(form), 'hex'))
 }
 
 /**

@@ -10,6 +10,7 @@
  * https://redis.io/docs/latest/operate/oss_and_stack/management/security/acl/
  */
 import { createHash } from 'node:crypto'
+import { refuseControlCharacters } from '../lib/secret-keys.ts'
 import type { CommandIndex, CommandSet } from './command-index.ts'
 import { isUnsupportedName } from './unsupported-commands.ts'
 import { type KeyRule, READS, User, type UserRules, WRITES } from './user.ts'
@@ -46,6 +47,9 @@ function parseUser(
   commands: CommandIndex,
   warn: (warning: string) => void,
 ): User {
+  // A key pattern may have control characters, as in Redis.
+  for (const word of [keyword ?? '', ...rules.filter((rule) => rule.startsWith('>'))])
+    refuseControlCharacters(word, 'the line')
   if (keyword !== 'user' || name === undefined) throw new RangeError("the line must begin with 'user' and a name")
   if (Buffer.byteLength(name) > MAX_NAME_BYTES)
     throw new RangeError(`a username can be at most ${MAX_NAME_BYTES} bytes`)

@@ -12,6 +12,7 @@ import {
   JackdawClient,
   type TlsOptions,
 } from '../../packages/client/src/index.ts'
+import { decodeConfig } from '../lib/config-text.ts'
 import { passwordsIn } from '../lib/secret-keys.ts'
 import { type ExitCode, UsageError } from './exit-code.ts'
 import { readDuration, wholeNumber } from './number-argument.ts'
@@ -194,7 +195,7 @@ function credentialsOf(options: CommonOptions, ofUrl: Credentials | undefined): 
   const { user = ofUrl?.username ?? '', passwordFile } = options
   const { JACKDAW_PASSWORD = '', JACKDAW_PASSWORD_FILE: givenFile = '' } = process.env
   // Jobs get the whole password file of the server in this variable.
-  const given = ofUrl?.password || (passwordsIn(JACKDAW_PASSWORD)[0] ?? '')
+  const given = ofUrl?.password || (firstPassword(Buffer.from(JACKDAW_PASSWORD), 'JACKDAW_PASSWORD') ?? '')
   const file = passwordFile ?? (given === '' ? givenFile : '')
   const password = file === '' ? given : readPassword(file)
   if (password !== '') return user === '' ? { password } : { username: user, password }
@@ -205,7 +206,7 @@ function credentialsOf(options: CommonOptions, ofUrl: Credentials | undefined): 
 
 function tlsOf({ address = [], tls, cacert, cert, certKey, sni }: CommonOptions): { readonly tls?: TlsOptions } {
   const files = Object.entries({ ca: cacert, cert, key: certKey }).flatMap(([name, file]) =>
-    file === undefined ? [] : [[name, readFileSync(file)]],
+    file === undefined ? [] : [[name, decodeConfig(readFileSync(file), file)]],
   )
   const options: TlsOptions = { ...Object.fromEntries(files), ...(sni === undefined ? {} : { servername: sni }) }
   // An address with `rediss://` turns on TLS for all connections of this command, including those
@@ -215,9 +216,18 @@ function tlsOf({ address = [], tls, cacert, cert, certKey, sni }: CommonOptions)
 }
 
 function readPassword(file: string): string {
-  const [password] = passwordsIn(readFileSync(file, 'utf8'))
+  const password = firstPassword(readFileSync(file), file)
   if (password === undefined) throw new UsageError(`the password file ${file} is empty`)
   return password
+}
+
+function firstPassword(bytes: Buffer, source: string): string | undefined {
+  const text = decodeConfig(bytes, source)
+  try {
+    return passwordsIn(text)[0]
+  } catch (error) {
+    throw new UsageError(`${source}: ${(error as Error).message}`)
+  }
 }
 
 /**

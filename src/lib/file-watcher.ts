@@ -11,10 +11,12 @@
  */
 import { open, realpath } from 'node:fs/promises'
 import type { Clock } from './clock.ts'
+import { decodeConfig } from './config-text.ts'
 import type { Logger } from './logger.ts'
 
 const CHECK_MS = 2_000
 const MAX_FILE_BYTES = 1024 * 1024
+const LINE_FEED = 0x0a
 
 export interface WatchedFiles<T> {
   /** The name of the files in log messages, such as `member keys`. */
@@ -34,7 +36,7 @@ export interface WatchedFiles<T> {
 
 interface FileState {
   readonly path: string
-  readonly content: string
+  readonly content: Buffer
   /**
    * The inode and real path. They change when the file is replaced, but not when it is overwritten
    * in place.
@@ -45,7 +47,7 @@ interface FileState {
 /**
  * Reads and parses the files, and returns the parsed value. Then keeps checking the files for
  * changes, for the lifetime of the process. Rejects if the files cannot be read or are invalid at
- * the first reading. A file may have up to 1 MiB.
+ * the first reading. A file may have up to 1 MiB of UTF-8.
  */
 export async function watchFiles<T>(files: WatchedFiles<T>, clock: Clock, logger: Logger): Promise<T> {
   const { name, paths, isOptional = false, parse, changed } = files
@@ -55,7 +57,7 @@ export async function watchFiles<T>(files: WatchedFiles<T>, clock: Clock, logger
    * content may still be invalid.
    */
   const complete = await read()
-  let current = complete.map(({ content }) => content)
+  let current = complete.map(textOf)
   const first = parse(current)
   let lastError = ''
   const check = async (): Promise<void> => {
@@ -65,7 +67,7 @@ export async function watchFiles<T>(files: WatchedFiles<T>, clock: Clock, logger
         if (!isHalfWritten(state, complete[index] as FileState)) complete[index] = state
       const half = states.find((state, index) => state !== complete[index])
       if (half !== undefined) throw new Error(`${half.path} may be half written: it must end with a newline`)
-      const contents = states.map(({ content }) => content)
+      const contents = states.map(textOf)
       if (contents.some((content, index) => content !== current[index])) {
         changed(parse(contents))
         current = contents
@@ -87,12 +89,16 @@ export async function watchFiles<T>(files: WatchedFiles<T>, clock: Clock, logger
 }
 
 function isHalfWritten({ content, identity }: FileState, before: FileState): boolean {
-  return identity === before.identity && content !== before.content && !content.endsWith('\n')
+  return identity === before.identity && !content.equals(before.content) && content.at(-1) !== LINE_FEED
 }
 
-/** Reads a text file. Rejects if it has more than 1 MiB. */
+function textOf({ path, content }: FileState): string {
+  return decodeConfig(content, path)
+}
+
+/** Reads a text file. Rejects if it has more than 1 MiB, or is not UTF-8. */
 export async function readFileBounded(path: string): Promise<string> {
-  return (await readState(path, false)).content
+  return textOf(await readState(path, false))
 }
 
 async function readState(path: string, isOptional: boolean): Promise<FileState> {
@@ -104,12 +110,12 @@ async function readState(path: string, isOptional: boolean): Promise<FileState> 
     if (isOptional && error.code === 'ENOENT') return null
     throw error
   })
-  if (file === null) return { path, content: '', identity: '' }
+  if (file === null) return { path, content: Buffer.alloc(0), identity: '' }
   try {
     const { size, ino } = await file.stat()
     if (size > MAX_FILE_BYTES)
       throw new RangeError(`${path} has ${size} bytes, but must have at most ${MAX_FILE_BYTES}`)
-    return { path, content: await file.readFile('utf8'), identity: `${ino} ${target}` }
+    return { path, content: await file.readFile(), identity: `${ino} ${target}` }
   } finally {
     await file.close()
   }

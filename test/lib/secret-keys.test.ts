@@ -1,8 +1,9 @@
 /** Parsing of secret keys. No error message contains them. */
+import { hash } from 'node:crypto'
 import { inspect } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SecretKeys } from '../../src/lib/secret-keys.ts'
+import { passwordsIn, SecretKeys } from '../../src/lib/secret-keys.ts'
 
 const test = suite('secret keys')
 
@@ -56,6 +57,59 @@ test('each line of a file has one key, and blank lines and comments are ignored'
     Buffer.alloc(16, 2),
   ])
   assert.throws(() => SecretKeys.parseFile('\n# nothing\n'), /^there are 0 keys, but must be 1 to 8$/)
+})
+
+/** Returns up to 128 bytes that look random. */
+function secret(bytes: number, encoding: BufferEncoding, seed: string = 'a'): string {
+  return Buffer.concat([0, 1].map((half) => hash('sha512', seed + half, 'buffer'))).toString(encoding, 0, bytes)
+}
+
+function wrap(text: string, columns: number, lineEnd: string = '\n'): string {
+  return text.replace(new RegExp(`.{1,${columns}}`, 'g'), `$&${lineEnd}`)
+}
+
+test('a wrapped password is refused without being quoted', () => {
+  for (const [encoding, columns, sizes] of [
+    ['base64', 76, [58, 60, 64, 100, 128]],
+    ['base64url', 76, [58, 64]],
+    ['base64', 64, [49, 50, 60, 64, 100, 128]],
+    ['hex', 60, [31, 32, 48, 64]],
+  ] as const) {
+    for (const text of sizes.map((bytes) => secret(bytes, encoding))) {
+      for (const file of [wrap(text, columns), wrap(text, columns, '\r\n'), `old\n${wrap(text, columns).trim()}`]) {
+        const isRefusal = ({ message }: Error): boolean =>
+          /wrapped/.test(message) && !message.includes(text.slice(0, 8))
+        assert.throws(() => passwordsIn(file), isRefusal, file)
+      }
+    }
+  }
+})
+
+test('two passwords are valid in either order, and any two with an empty line between them', () => {
+  const made = (seed: string): string[] => [
+    ...[16, 32].map((bytes) => secret(bytes, 'hex', seed)),
+    ...[24, 32, 48].map((bytes) => secret(bytes, 'base64', seed)),
+    `s3cret${seed}`,
+  ]
+  for (const first of made('a'))
+    for (const second of made('b')) assert.equal(passwordsIn(`${first}\n${second}\n`), [first, second])
+  for (const [first, second] of [
+    [secret(32, 'hex'), 'abcd'],
+    [secret(30, 'hex'), secret(30, 'hex', 'b')],
+  ])
+    assert.equal(passwordsIn(`${first}\n${second}`), [first, second])
+  assert.equal(passwordsIn(`${secret(57, 'base64')}\n\nabcd\n`), [secret(57, 'base64'), 'abcd'])
+})
+
+test('a wrapped key is named as the cause, unless its lines are valid keys', () => {
+  for (const file of [
+    wrap(secret(64, 'base64'), 76),
+    wrap(secret(60, 'base64'), 64, '\r\n'),
+    wrap(secret(32, 'hex'), 60),
+  ])
+    assert.throws(() => SecretKeys.parseFile(file), /^key 2 has \d+ bytes.*wrapped/)
+  assert.is(SecretKeys.parseFile(wrap(secret(64, 'base64'), 64)).bytes().length, 2)
+  assert.throws(() => SecretKeys.parseFile(Buffer.from(A, 'utf16le').toString()), /UTF-16/)
 })
 
 test.run()

@@ -1,4 +1,5 @@
 /** Users from files: changes take effect without a restart, and a bad line changes nothing. */
+import { hash } from 'node:crypto'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -69,7 +70,6 @@ test('a single password is that of the user `default`', async () => {
     const access = await openAccess({ ...NOTHING, ...given }, new FakeClock(), SILENT)
     assert.is(access.anonymous(true), null)
     assert.ok(access.login('default', SECRET)?.mayRun('config|set'))
-    assert.is(access.login('default', Buffer.from('secret\n')), null)
   }
 })
 
@@ -90,6 +90,43 @@ test('an ACL file with an error, or a file without a password, prevents the star
     const thrown = await openAccess({ ...NOTHING, ...given }, new FakeClock(), SILENT).catch((reason: Error) => reason)
     assert.ok(thrown instanceof Error)
     assert.match(thrown.message, error)
+  }
+})
+
+test('a client can send the exact content of a password file', async () => {
+  for (const content of ['secret\n', 'secret\r\n', '\ufeffsecret', '\ufeffsecret\r\n']) {
+    writeFileSync(path, content)
+    const access = await openAccess({ ...NOTHING, passwordFile: path }, new FakeClock(), SILENT)
+    const sent = [content, 'secret', 'secret ', 'secret\nx', '\nsecret', '\n'].map((text) => Buffer.from(text))
+    assert.equal(sent.filter((password) => access.login('default', password)).map(String), [content, 'secret'])
+    assert.equal(sent.filter((password) => access.loginWithPassword(password)).map(String), [content, 'secret'])
+  }
+})
+
+test('an ACL file can have a byte order mark, and the hash of a password with a line end', async () => {
+  writeFileSync(path, `\ufeffuser web on #${hash('sha256', 'secret\n')}\r\n`)
+  const access = await openAccess({ ...NOTHING, aclFile: path }, new FakeClock(), SILENT)
+  await access.reload()
+  assert.is(access.login('web', Buffer.from('secret\n'))?.name, 'web')
+  assert.is(access.login('web', SECRET), null)
+})
+
+test('a file in another encoding prevents the start, with its path and the cause', async () => {
+  for (const [given, text] of [
+    [{ aclFile: path }, 'user web on >secret'],
+    [{ passwordFile: path }, 'secret'],
+  ] as const) {
+    for (const [content, cause] of [
+      [Buffer.from(`\ufeff${text}`, 'utf16le'), 'is not UTF-8'],
+      [Buffer.from(`${text}\xe4`, 'latin1'), 'is not UTF-8'],
+      [Buffer.from(text, 'utf16le'), 'control character'],
+      [Buffer.from(text, 'utf16le').swap16(), 'control character'],
+      [Buffer.from(`${text}\x1a`), 'control character'],
+    ] as const) {
+      writeFileSync(path, content)
+      const message = String(await openAccess({ ...NOTHING, ...given }, new FakeClock(), SILENT).catch(String))
+      assert.ok(message.includes(path) && message.includes(cause) && !message.includes('secret'), message)
+    }
   }
 })
 

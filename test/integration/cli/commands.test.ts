@@ -280,6 +280,30 @@ test('user and password come from the environment or a file, and a missing permi
     ([name], peer) => peer.send(String(name) === 'AUTH' ? '+OK\r\n' : '-NOPERM no\r\n'),
   ))
 
+test('a password is read as a member reads it', () =>
+  scene(
+    async ({ cli, server, folder }) => {
+      const file = join(folder, 'password')
+      await writeFile(file, '\ufeffsecret\r\n')
+      await cli(`ping --password-file ${file}`)
+      await cli('ping', { env: { JACKDAW_PASSWORD: '\ufeffsecret\r\n' } })
+      for (const [content, cause] of [
+        [Buffer.from('\ufeffsecret', 'utf16le'), 'is not UTF-8'],
+        [Buffer.from('secret', 'utf16le'), 'control character'],
+        [`${'q7Lm'.repeat(19)}\nx9Kd\n`, 'wrapped'],
+      ] as const) {
+        await writeFile(file, content)
+        const { code, stderr } = await cli(`ping --password-file ${file}`)
+        assert.ok(code === 2 && stderr.includes(file) && stderr.includes(cause), stderr)
+      }
+      assert.equal(
+        server.heard.filter((line) => line.includes('AUTH')),
+        ['1 AUTH secret', '2 AUTH secret'],
+      )
+    },
+    (_words, peer) => peer.send('+OK\r\n'),
+  ))
+
 test('addresses come from options or the environment, and one reachable address is enough', () =>
   scene(async ({ server, entries }) => {
     put(entries, { k: 'v' })
