@@ -5,7 +5,7 @@
  */
 
 import { ProtocolError } from '../../packages/client/src/index.ts'
-import { countOf } from '../lib/words.ts'
+import { countOf, listOf } from '../lib/words.ts'
 import { EXIT, type ExitCode } from './exit-code.ts'
 import { clientCommand, databaseCommand, type Session, type Shell, withClient } from './session.ts'
 import { table } from './table.ts'
@@ -16,6 +16,8 @@ interface Report {
   readonly slots: number
   readonly unservedSlots: number
   readonly slotsWithoutReplica: number
+  /** Missing in the report of 0.7.0. */
+  readonly absent?: readonly string[]
   readonly members: readonly MemberOfReport[]
 }
 
@@ -79,7 +81,11 @@ const SLOT_COLUMNS = ['slots', 'in sync', 'out of sync']
 const UNKNOWN = '-'
 
 export function addClusterCommand(shell: Shell): void {
-  clientCommand(shell, 'cluster', 'list the cluster members; exit code 1 if a slot has no primary')
+  clientCommand(
+    shell,
+    'cluster',
+    'list the cluster members; exit code 1 if a slot has no primary, 6 if a member is missing',
+  )
     .option('--ranges', 'with --json: include the slot ranges of each member')
     .action(withClient<{ readonly ranges?: true }>(shell, cluster))
 
@@ -116,8 +122,8 @@ async function explain({ client, terminal, json, operands }: Session<unknown>): 
 }
 
 /**
- * The command `cluster`: prints the members. The exit code is 1 if a slot has no primary, so that
- * shell scripts can check for that.
+ * The command `cluster`: prints the members. The exit code is 1 if a slot has no primary, and
+ * otherwise 6 if a member is missing, so that shell scripts can check for either.
  */
 async function cluster({ client, terminal, json, options }: Session<{ readonly ranges?: true }>): Promise<ExitCode> {
   const words = options.ranges === true ? ['CLUSTER', 'REPORT', 'RANGES'] : ['CLUSTER', 'REPORT']
@@ -126,18 +132,33 @@ async function cluster({ client, terminal, json, options }: Session<{ readonly r
   const report = JSON.parse(reply.toString()) as Report
   const members = report.members.toSorted((a, b) => (a.name < b.name ? -1 : 1))
   const isSharded = members.every(({ role }) => role === undefined)
+  const { absent = [] } = report
+  const missing = [...absent, ...members.filter(({ state }) => state === 'dead').map(({ name }) => name)].sort()
   if (json) await terminal.write(`${reply}\n`)
   else {
+    const rows = [...members.filter(({ name }) => !absent.includes(name)).map(row), ...absent.map(absentRow)]
     const hidden = (isSharded ? ['role'] : SLOT_COLUMNS).map((column) => HEAD.indexOf(column))
-    await terminal.write(table([HEAD, ...members.map(row)].map((cells) => cells.filter((_, i) => !hidden.includes(i)))))
+    await terminal.write(table([HEAD, ...rows].map((cells) => cells.filter((_, i) => !hidden.includes(i)))))
     terminal.say(`seen by ${report.seenBy}: ${isSharded ? slotSummary(report) : roleSummary(members)}`)
+    if (missing.length > 0) terminal.say(missingSummary(missing, members))
   }
   const isServed = isSharded ? report.unservedSlots === 0 : members.some(({ role }) => role === 'primary')
-  return isServed ? EXIT.ok : EXIT.negative
+  if (!isServed) return EXIT.negative
+  return missing.length > 0 ? EXIT.incomplete : EXIT.ok
+}
+
+function missingSummary(missing: readonly string[], members: readonly MemberOfReport[]): string {
+  const running = members.filter(isRunning).length
+  const names = `${listOf(missing)} ${missing.length === 1 ? 'is' : 'are'} missing`
+  return `WARNING: ${running} of ${running + missing.length} members running: ${names}. On Kubernetes, see why with kubectl describe pod ${missing[0]}`
+}
+
+function isRunning({ state }: MemberOfReport): boolean {
+  return state === 'alive' || state === 'suspect'
 }
 
 function slotSummary({ members, slots, unservedSlots, slotsWithoutReplica }: Report): string {
-  const alone = members.filter(({ state }) => state === 'alive' || state === 'suspect').length === 1
+  const alone = members.filter(isRunning).length === 1
   const replicas = alone ? 'no replicas: there is only one member' : `${slotsWithoutReplica} without an in-sync replica`
   return `${slots} slots, ${unservedSlots} without a primary, ${replicas}`
 }
@@ -146,6 +167,10 @@ function roleSummary(members: readonly MemberOfReport[]): string {
   const primary = members.find(({ role }) => role === 'primary')
   const replicas = countOf(members.filter(({ role }) => role === 'replica').length, 'replica')
   return primary === undefined ? 'no primary' : `primary ${primary.name}, ${replicas} in sync`
+}
+
+function absentRow(name: string): string[] {
+  return HEAD.map((column) => (column === 'member' ? name : column === 'state' ? 'not running' : UNKNOWN))
 }
 
 function row({ name, role = UNKNOWN, state, leaving, zone, slots, addresses, stats }: MemberOfReport): string[] {

@@ -20,7 +20,7 @@ export const EXIT = {
   unreachable: 4,
   /** The login failed or is missing, or the user lacks a permission. */
   denied: 5,
-  /** An export or import has finished, but has left out some data. */
+  /** An export or import has finished, but has left out some data. Or a cluster lacks a member. */
   incomplete: 6,
 } as const
 

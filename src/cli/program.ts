@@ -36,7 +36,7 @@ Exit codes:
   3  the server returned an error
   4  no connection, or no response in time
   5  the login failed, or the user lacks a permission
-  6  an export or import has left something out
+  6  an export or import has left something out, or the cluster lacks a member
 
 The password comes from --password-file, JACKDAW_PASSWORD or JACKDAW_PASSWORD_FILE.
 

@@ -28,6 +28,7 @@ function setting(
     advertiseDomain,
     membership,
     replication: { replicationInfo: { version: 'v' } } as unknown as Replication,
+    expected: () => [],
     leaving: () => false,
     ready: () => true,
     decommission: () => {},

@@ -17,11 +17,12 @@ import type {
 
 /**
  * Builds the cluster report. The map `stats` holds the statistics of each member that answered,
- * by member name.
+ * by member name. `expected` names the members that should run.
  */
 export function clusterReport(
   snapshot: ClusterSnapshot,
   stats: ReadonlyMap<string, MemberStats>,
+  expected: readonly string[],
   withRanges: boolean,
 ): ClusterReport {
   const { version, members, ranges } = snapshot
@@ -44,6 +45,7 @@ export function clusterReport(
     slots: SLOT_COUNT,
     unservedSlots: shares.get(null)?.slots ?? 0,
     slotsWithoutReplica,
+    absent: expected.filter((name) => !members.some((member) => member.name === name && member.state !== 'left')),
     members: members.map((member) => {
       const report = memberReport(member, shares.get(member.name), withRanges, stats.get(member.name) ?? null)
       const role = roleOf(member, ranges)

@@ -125,7 +125,7 @@ export class ClusterTopology implements Topology {
   report(withRanges: boolean, done: (report: ClusterReport) => void): void {
     const own = this.#ownStats()
     this.#askOthers(MEMBER_STATS, undefined, (stats) =>
-      done(clusterReport(this.snapshot(), stats.set(this.self, own), withRanges)),
+      done(clusterReport(this.snapshot(), stats.set(this.self, own), this.#clusterInfo.expected(), withRanges)),
     )
   }
 

@@ -148,6 +148,8 @@ export interface ClusterReport {
   readonly unservedSlots: number
   /** Slots without an in-sync replica. */
   readonly slotsWithoutReplica: number
+  /** The members that should run, but have stopped or never started. */
+  readonly absent: readonly string[]
   readonly members: readonly MemberReport[]
 }
 

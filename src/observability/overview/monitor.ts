@@ -82,7 +82,6 @@ export interface MonitorParts {
    */
   readonly stalled: () => readonly string[]
   readonly awaited: () => readonly string[]
-  readonly expected: () => readonly string[]
   readonly waitingPods: () => readonly StopWait[]
   readonly needsTakeover: () => boolean
   readonly isOverloaded: () => boolean
@@ -165,7 +164,6 @@ export class Monitor {
             primaryService: this.#parts.primaryService,
             needsVolume: this.#parts.layout().needsMajority,
             nodeRisks: this.nodeRisks(),
-            expected: this.#parts.expected(),
             waitingPods: this.#parts.waitingPods(),
           }),
         )

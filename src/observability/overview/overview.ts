@@ -36,8 +36,6 @@ export interface OverviewInput {
   /** Whether a primary refuses writes while its volume is failing. */
   readonly needsVolume: boolean
   readonly nodeRisks: readonly NodeRisk[]
-  /** The names of the members that should run. */
-  readonly expected: readonly string[]
   readonly waitingPods: readonly StopWait[]
 }
 
@@ -56,7 +54,7 @@ export function overviewOf(input: OverviewInput): Overview {
     .filter(({ state }) => state !== 'left')
     .map((member) => shownMember(member, figures.get(member.name), records, step, nowMs))
     .sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
-  const absent = input.expected.filter((name) => !members.some((member) => member.name === name))
+  const { absent } = report
   const slots = groupsOf(ranges)
   const running = members.flatMap(({ name, state }) => {
     const own = figures.get(name)

@@ -21,11 +21,15 @@ const SNAPSHOT: ClusterSnapshot = {
 }
 const STATS = new Map([['a', memberStats({ replicas: REPLICAS })]])
 
-async function ask(snapshot: ClusterSnapshot, args: readonly string[]): Promise<Ended & { heard: readonly string[] }> {
+async function ask(
+  snapshot: ClusterSnapshot,
+  args: readonly string[],
+  expected: readonly string[] = [],
+): Promise<Ended & { heard: readonly string[] }> {
   const server = await ScriptedServer.start((words, peer) => {
     const [name, subcommand, option] = words.map(String)
     if (name === 'CLUSTER' && subcommand === 'REPORT')
-      peer.send(bulk(JSON.stringify(clusterReport(snapshot, STATS, option === 'RANGES'))))
+      peer.send(bulk(JSON.stringify(clusterReport(snapshot, STATS, expected, option === 'RANGES'))))
     else peer.send('-ERR unknown command\r\n')
   })
   try {
@@ -64,7 +68,7 @@ test('each member is one line, and problems are shown', async () => {
 })
 
 test('a single member is not reported as lacking replicas', async () => {
-  const gone = clusterMember('b', { state: 'dead' })
+  const gone = clusterMember('b', { state: 'left' })
   const alone: ClusterSnapshot = {
     ...SNAPSHOT,
     members: [clusterMember('a'), gone],
@@ -83,7 +87,7 @@ test('a single member is not reported as lacking replicas', async () => {
 
 test('--json prints the whole report, with ranges if requested', async () => {
   const plain = await ask(SNAPSHOT, ['--json'])
-  assert.equal(JSON.parse(plain.stdout), JSON.parse(JSON.stringify(clusterReport(SNAPSHOT, STATS, false))))
+  assert.equal(JSON.parse(plain.stdout), JSON.parse(JSON.stringify(clusterReport(SNAPSHOT, STATS, [], false))))
   const detailed = await ask(SNAPSHOT, ['--json', '--ranges'])
   assert.equal(JSON.parse(detailed.stdout).members[0].ranges, [[0, SLOT_COUNT - 1]])
 })
@@ -96,6 +100,20 @@ test('the exit code is 1 if a slot has no primary', async () => {
   const { code, stderr } = await ask(broken, [])
   assert.is(code, 1)
   assert.match(stderr, '16384 without a primary')
+})
+
+test('a member that should run is named and makes the exit code 6, unlike one that was scaled down', async () => {
+  const members = [clusterMember('a'), clusterMember('b'), clusterMember('c', { state: 'left', leaving: true })]
+  const scaledDown = await ask({ ...SNAPSHOT, members }, [], ['a', 'b'])
+  assert.is(scaledDown.code, 0)
+  assert.not.match(scaledDown.stderr, 'WARNING')
+  const { code, stdout, stderr } = await ask({ ...SNAPSHOT, members }, [], ['a', 'b', 'c', 'd'])
+  assert.is(code, 6)
+  assert.equal(stdout.match(/^[cd] +\w+ \w*/gm), ['c       not running', 'd       not running'])
+  assert.match(stderr, 'WARNING: 2 of 4 members running: c and d are missing.')
+  const crashed = await ask({ ...SNAPSHOT, members: members.with(2, clusterMember('c', { state: 'dead' })) }, [], ['c'])
+  assert.is(crashed.code, 6)
+  assert.match(crashed.stderr, 'WARNING: 2 of 3 members running: c is missing.')
 })
 
 test('explain prints why a key is gone, and has exit code 1 then', async () => {

@@ -42,7 +42,6 @@ function monitorOf(members: Cluster, name: string, parts: Partial<MonitorParts> 
     resizeCommand: () => '',
     stalled: () => node.stalledMembers,
     awaited: () => node.awaitedMembers,
-    expected: () => node.expectedMembers,
     waitingPods: () => [],
     needsTakeover: () => node.needsTakeover,
     isOverloaded: () => false,
@@ -302,7 +301,7 @@ test('a failing volume is reported as refused writes in a store, but not in a ca
     topology: {
       self: real.self,
       snapshot: () => real.snapshot(),
-      report: (_, done) => done(clusterReport(real.snapshot(), new Map([[real.self, figures]]), false)),
+      report: (_, done) => done(clusterReport(real.snapshot(), new Map([[real.self, figures]]), [], false)),
     },
     layout: () => ({ pods: [], wantedPods: 1, needsMajority, needsReplica: false }),
   })

@@ -360,7 +360,14 @@ test('CLUSTER REPORT returns JSON, with ranges on request', async () => {
     return JSON.parse(text.slice(text.indexOf('\n') + 1, -'\r\n+PONG\r\n'.length))
   }
   const { members, ...rest } = await report('CLUSTER REPORT')
-  assert.equal(rest, { seenBy: 'fake', version: 1, slots: 16_384, unservedSlots: 100, slotsWithoutReplica: 16_284 })
+  assert.equal(rest, {
+    seenBy: 'fake',
+    absent: [],
+    version: 1,
+    slots: 16_384,
+    unservedSlots: 100,
+    slotsWithoutReplica: 16_284,
+  })
   assert.equal(
     members.map(({ name, state, slots, minoritySlots, stats }) => [name, state, slots, minoritySlots, stats === null]),
     [

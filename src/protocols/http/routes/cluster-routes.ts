@@ -120,6 +120,7 @@ const REPORT_SCHEMA = objectOf({
   slots: COUNT,
   unservedSlots: COUNT,
   slotsWithoutReplica: COUNT,
+  absent: { type: 'array', items: TEXT, description: 'Members that should run, but have stopped or never started.' },
   members: {
     type: 'array',
     items: {
@@ -135,6 +136,7 @@ const REPORT_EXAMPLE = {
   slots: 16_384,
   unservedSlots: 0,
   slotsWithoutReplica: 0,
+  absent: [],
   members: [
     {
       name: 'jackdaw-0',

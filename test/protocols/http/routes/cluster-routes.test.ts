@@ -47,7 +47,14 @@ test('the report has members, addresses, slots and the statistics of members tha
   assert.is(`${answer.status} ${answer.headers['content-type']}`, '200 application/json; charset=utf-8')
   const report = JSON.parse(answer.text)
   const { members, ...rest } = report
-  assert.equal(rest, { seenBy: 'fake', version: 1, slots: SLOT_COUNT, unservedSlots: 0, slotsWithoutReplica: 10 })
+  assert.equal(rest, {
+    seenBy: 'fake',
+    absent: [],
+    version: 1,
+    slots: SLOT_COUNT,
+    unservedSlots: 0,
+    slotsWithoutReplica: 10,
+  })
   assert.equal(members[0].stats, stats)
   assert.equal(
     [members[0].slots, members[0].minoritySlots, members[0].zone, members[0].addresses.cluster],
