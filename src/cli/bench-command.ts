@@ -2,6 +2,7 @@
 import { Option } from 'commander'
 import { Bench, type BenchReport, type Figures } from './bench.ts'
 import { EXIT, type ExitCode, exitCodeOf } from './exit-code.ts'
+import { checkLogin } from './login.ts'
 import { readDuration, readShare, wholeNumber } from './number-argument.ts'
 import { type Progress, startProgress } from './progress.ts'
 import { clientCommand, type Session, type Shell, withClient } from './session.ts'
@@ -66,6 +67,7 @@ async function runBench({ client, openClient, terminal, json, options }: Session
   const { connections, pipeline, duration, requests = Number.POSITIVE_INFINITY } = options
   const clients = [client, ...Array.from({ length: connections - 1 }, openClient)]
   const bench = new Bench(clients, { ...options, callers: connections * pipeline, maxMs: duration, maxCalls: requests })
+  await checkLogin(client)
   await bench.fill()
   const byCalls = Number.isFinite(requests)
   const progress = startProgress(terminal, byCalls ? requests : duration, byCalls ? 'calls' : 'ms')

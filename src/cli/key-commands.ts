@@ -11,6 +11,7 @@ import { EXIT, type ExitCode, UsageError } from './exit-code.ts'
 import { lookUp } from './foreign-server.ts'
 import { toJsonBytes } from './json-bytes.ts'
 import { keyLine } from './key-line.ts'
+import { checkLogin } from './login.ts'
 import { readDuration, wholeNumber } from './number-argument.ts'
 import {
   type AckOptions,
@@ -206,6 +207,7 @@ async function set({ client, terminal, json, options, operands }: Session<SetOpt
   }
   if ((given === undefined) === (stdin === undefined))
     throw new UsageError('pass the value either after the key or with --stdin')
+  if (stdin) await checkLogin(client)
   const value: Value = given ?? (await buffer(terminal.input))
   const stored = await client.set(key, value, { ttlMs: ttl, tags, ifAbsent, ifPresent, ifVersion, json: asJson })
   if (json) await terminal.writeJson({ key, stored })

@@ -10,6 +10,7 @@ import { addBenchCommand } from './bench-command.ts'
 import { addClusterCommand } from './cluster-command.ts'
 import { EXIT, type ExitCode, errorCodeOf, exitCodeOf, UsageError } from './exit-code.ts'
 import { addKeyCommands } from './key-commands.ts'
+import { loginAdvice } from './login.ts'
 import { addServerCommands } from './server-commands.ts'
 import type { Shell } from './session.ts'
 import type { Terminal } from './terminal.ts'
@@ -112,6 +113,6 @@ function withoutSecrets(message: string): string {
 }
 
 function complain(terminal: Terminal, error: Error, json: boolean): void {
-  const { message } = error
+  const message = [error.message, ...loginAdvice(error)].join('\n')
   terminal.say(json ? JSON.stringify({ error: { code: errorCodeOf(error), message } }) : `ERROR: ${message}`)
 }

@@ -2,7 +2,7 @@
  * Session: the common part of all commands that connect to a server: shared options, a client and
  * the exit code.
  */
-import { readFileSync } from 'node:fs'
+import { readFileSync, readSync } from 'node:fs'
 import { type Command, type CommandOptions, Option } from 'commander'
 import { settingsOfUrls } from '../../packages/client/src/address.ts'
 import {
@@ -55,6 +55,8 @@ export interface Shell {
 
 const DEFAULT_TIMEOUT_MS = 5000
 const MIN_CONNECT_MS = 1000
+const MAX_INPUT_LINE_BYTES = 4096
+const LINE_FEED = 0x0a
 /**
  * The highest database number that the client accepts. A Redis server can have more databases than
  * Jackdaw.
@@ -83,7 +85,7 @@ export function clientCommand(shell: Shell, name: string, summary: string, optio
       .addOption(new Option('--user <name>', 'user to log in as (default: the default user)').env('JACKDAW_USER'))
       .option(
         '--password-file <file>',
-        'file with the password (default: JACKDAW_PASSWORD, or the file JACKDAW_PASSWORD_FILE)',
+        'file with the password, or - for the first line of stdin (default: JACKDAW_PASSWORD, or the file JACKDAW_PASSWORD_FILE)',
       )
       .option('--tls', 'connect with TLS, as for an address that begins with rediss://')
       .option('--cacert <file>', 'CA certificates for TLS (default: the Node.js root CAs)')
@@ -216,9 +218,19 @@ function tlsOf({ address = [], tls, cacert, cert, certKey, sni }: CommonOptions)
 }
 
 function readPassword(file: string): string {
-  const password = firstPassword(readFileSync(file), file)
+  const password = file === '-' ? firstPassword(readInputLine(), 'stdin') : firstPassword(readFileSync(file), file)
   if (password === undefined) throw new UsageError(`the password file ${file} is empty`)
   return password
+}
+
+/** Reads byte by byte, so that the rest of stdin remains for the command, such as `import`. */
+function readInputLine(): Buffer {
+  const line = Buffer.alloc(MAX_INPUT_LINE_BYTES)
+  for (let at = 0; at < line.length; at++) {
+    const count = readSync(0, line, at, 1, null)
+    if (count === 0 || line[at] === LINE_FEED) return line.subarray(0, at + count)
+  }
+  throw new UsageError('the first line of stdin is too long for a password')
 }
 
 function firstPassword(bytes: Buffer, source: string): string | undefined {

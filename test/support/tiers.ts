@@ -104,6 +104,7 @@ const NOT_CI = [
 export const ALSO_CI = [
   'test/integration/acl-differential.test.ts',
   'test/integration/alerts.test.ts',
+  'test/integration/cli/login.test.ts',
   'test/integration/cli/terminal.test.ts',
   'test/integration/client-readme.test.ts',
   'test/integration/cluster-script.test.ts',
