@@ -2,7 +2,7 @@
  * Session: the common part of all commands that connect to a server: shared options, a client and
  * the exit code.
  */
-import { readFileSync, readSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { type Command, type CommandOptions, Option } from 'commander'
 import { settingsOfUrls } from '../../packages/client/src/address.ts'
 import {
@@ -55,8 +55,6 @@ export interface Shell {
 
 const DEFAULT_TIMEOUT_MS = 5000
 const MIN_CONNECT_MS = 1000
-const MAX_INPUT_LINE_BYTES = 4096
-const LINE_FEED = 0x0a
 /**
  * The highest database number that the client accepts. A Redis server can have more databases than
  * Jackdaw.
@@ -150,7 +148,7 @@ export function withClient<Options>(
     const url = settingsOfUrls(address ?? [])
     const database = common.database ?? url.database ?? null
     const options = command.opts() as Options
-    const credentials = credentialsOf(common, url.auth)
+    const credentials = await credentialsOf(common, url.auth, shell.terminal)
     const tls = tlsOf(common)
     const clients: JackdawClient[] = []
     const openClient = (changes: ClientOptions = {}): JackdawClient => {
@@ -193,13 +191,17 @@ export function withClient<Options>(
  * environment variables are the same as the server's, so the command works inside a server pod
  * without further setup. Empty variables are ignored.
  */
-function credentialsOf(options: CommonOptions, ofUrl: Credentials | undefined): Credentials | null {
+async function credentialsOf(
+  options: CommonOptions,
+  ofUrl: Credentials | undefined,
+  terminal: Terminal,
+): Promise<Credentials | null> {
   const { user = ofUrl?.username ?? '', passwordFile } = options
   const { JACKDAW_PASSWORD = '', JACKDAW_PASSWORD_FILE: givenFile = '' } = process.env
   // Jobs get the whole password file of the server in this variable.
   const given = ofUrl?.password || (firstPassword(Buffer.from(JACKDAW_PASSWORD), 'JACKDAW_PASSWORD') ?? '')
   const file = passwordFile ?? (given === '' ? givenFile : '')
-  const password = file === '' ? given : readPassword(file)
+  const password = file === '' ? given : await readPassword(file, terminal)
   if (password !== '') return user === '' ? { password } : { username: user, password }
   if (user !== '')
     throw new UsageError(`the user \`${user}\` needs a password: set --password-file or JACKDAW_PASSWORD`)
@@ -217,20 +219,10 @@ function tlsOf({ address = [], tls, cacert, cert, certKey, sni }: CommonOptions)
   return isOn || Object.keys(options).length > 0 ? { tls: options } : {}
 }
 
-function readPassword(file: string): string {
-  const password = file === '-' ? firstPassword(readInputLine(), 'stdin') : firstPassword(readFileSync(file), file)
+async function readPassword(file: string, terminal: Terminal): Promise<string> {
+  const password = firstPassword(file === '-' ? await terminal.readLine() : readFileSync(file), file)
   if (password === undefined) throw new UsageError(`the password file ${file} is empty`)
   return password
-}
-
-/** Reads byte by byte, so that the rest of stdin remains for the command, such as `import`. */
-function readInputLine(): Buffer {
-  const line = Buffer.alloc(MAX_INPUT_LINE_BYTES)
-  for (let at = 0; at < line.length; at++) {
-    const count = readSync(0, line, at, 1, null)
-    if (count === 0 || line[at] === LINE_FEED) return line.subarray(0, at + count)
-  }
-  throw new UsageError('the first line of stdin is too long for a password')
 }
 
 function firstPassword(bytes: Buffer, source: string): string | undefined {

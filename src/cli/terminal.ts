@@ -10,7 +10,9 @@
  */
 import { once } from 'node:events'
 import { createInterface } from 'node:readline/promises'
-import { EXIT } from './exit-code.ts'
+import { EXIT, UsageError } from './exit-code.ts'
+
+const MAX_LINE_BYTES = 4096
 
 export class Terminal {
   readonly #stdout = process.stdout
@@ -41,6 +43,27 @@ export class Terminal {
 
   get input(): NodeJS.ReadableStream {
     return process.stdin
+  }
+
+  /** Reads one line of stdin, with its line end. The rest remains in `input`. */
+  readLine(): Promise<Buffer> {
+    const { stdin } = process
+    let bytes = Buffer.alloc(0)
+    return new Promise((resolve, reject) => {
+      const finish = (length: number): void => {
+        stdin.pause().off('data', take).off('end', end).off('error', reject)
+        if (length < bytes.length) stdin.unshift(bytes.subarray(length))
+        if (length > MAX_LINE_BYTES) reject(new UsageError('the first line of stdin is too long for a password'))
+        else resolve(bytes.subarray(0, length))
+      }
+      const end = (): void => finish(bytes.length)
+      const take = (chunk: Buffer): void => {
+        bytes = Buffer.concat([bytes, chunk])
+        if (bytes.includes('\n')) finish(bytes.indexOf('\n') + 1)
+        else if (bytes.length > MAX_LINE_BYTES) end()
+      }
+      stdin.on('data', take).on('end', end).on('error', reject)
+    })
   }
 
   /**

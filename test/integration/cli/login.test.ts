@@ -1,8 +1,11 @@
 /** The command line with a real member that requires a login. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { kill, type LoneMember, startLoneMember } from '../../support/lone-member.ts'
-import { jackdaw } from './command-line.ts'
+import { PATIENCE_MS } from '../../support/until.ts'
+import { jackdaw, MAIN } from './command-line.ts'
 
 const test = suite('cli: login')
 
@@ -40,6 +43,17 @@ test('the first line of stdin can be the password, and the rest is the input', a
   assert.is((await jackdaw(['get', 'large', '--raw', ...login], { addresses, input: 'secret' })).stdout, VALUE)
   const forgotten = await jackdaw(['import', ...login], { addresses, input: DUMP })
   assert.equal([forgotten.code, forgotten.stderr], [2, 'ERROR: the first line of stdin is too long for a password\n'])
+})
+
+test('a password on stdin may arrive late and in parts, and stdin may stay open', async () => {
+  const args = [MAIN, 'ping', '-a', addresses, '--password-file', '-']
+  const child = spawn(process.execPath, args, { timeout: PATIENCE_MS })
+  const exited = once(child, 'exit')
+  child.stdin.on('error', () => {}).write('sec')
+  // Another command takes about as long as this one needs to reach its input.
+  await jackdaw(['ping'], { addresses })
+  child.stdin.write('ret\n')
+  assert.equal(await exited, [0, null])
 })
 
 test.run()
