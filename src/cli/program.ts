@@ -74,6 +74,8 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
     // Commander has already printed its own errors.
     if (!(error instanceof CommanderError)) complain(terminal, error as Error, argv.includes('--json'))
     return code
+  } finally {
+    terminal.finish()
   }
 }
 

@@ -17,6 +17,7 @@ const MAX_LINE_BYTES = 4096
 export class Terminal {
   readonly #stdout = process.stdout
   readonly #stderr = process.stderr
+  #hasReadLine = false
 
   constructor() {
     this.#stdout.on('error', this.#unwritable)
@@ -48,6 +49,7 @@ export class Terminal {
   /** Reads one line of stdin, with its line end. The rest remains in `input`. */
   readLine(): Promise<Buffer> {
     const { stdin } = process
+    this.#hasReadLine = true
     let bytes = Buffer.alloc(0)
     return new Promise((resolve, reject) => {
       const finish = (length: number): void => {
@@ -64,6 +66,11 @@ export class Terminal {
       }
       stdin.on('data', take).on('end', end).on('error', reject)
     })
+  }
+
+  /** Called after a command. Stdin that was read only in part would keep the process alive. */
+  finish(): void {
+    if (this.#hasReadLine) process.stdin.destroy()
   }
 
   /**
