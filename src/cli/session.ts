@@ -16,6 +16,7 @@ import { decodeConfig } from '../lib/config-text.ts'
 import { passwordsIn } from '../lib/secret-keys.ts'
 import { type ExitCode, UsageError } from './exit-code.ts'
 import { readDuration, wholeNumber } from './number-argument.ts'
+import { ownLogin, ownTrust, passwordInAcl } from './own-member.ts'
 import type { Terminal } from './terminal.ts'
 
 export interface Session<Options> {
@@ -187,21 +188,21 @@ export function withClient<Options>(
 
 /**
  * Reads the user's password from a file, the URL or the environment, in this order. There is no
- * option for the password itself, because arguments are visible in the process list. The
- * environment variables are the same as the server's, so the command works inside a server pod
- * without further setup. Empty variables are ignored.
+ * option for the password itself, because arguments are visible in the process list. Without any of
+ * them, the login of the local member is used. Empty variables are ignored.
  */
 async function credentialsOf(
   options: CommonOptions,
   ofUrl: Credentials | undefined,
   terminal: Terminal,
 ): Promise<Credentials | null> {
-  const { user = ofUrl?.username ?? '', passwordFile } = options
-  const { JACKDAW_PASSWORD = '', JACKDAW_PASSWORD_FILE: givenFile = '' } = process.env
+  const own = ownLogin(options.address ?? [], process.env)
+  const { user = ofUrl?.username ?? own.user, passwordFile } = options
+  const { JACKDAW_PASSWORD = '' } = process.env
   // Jobs get the whole password file of the server in this variable.
   const given = ofUrl?.password || (firstPassword(Buffer.from(JACKDAW_PASSWORD), 'JACKDAW_PASSWORD') ?? '')
-  const file = passwordFile ?? (given === '' ? givenFile : '')
-  const password = file === '' ? given : await readPassword(file, terminal)
+  const file = passwordFile ?? (given === '' ? own.passwordFile : '')
+  const password = (file === '' ? given : await readPassword(file, terminal)) || passwordInAcl(own.aclFile, user)
   if (password !== '') return user === '' ? { password } : { username: user, password }
   if (user !== '')
     throw new UsageError(`the user \`${user}\` needs a password: set --password-file or JACKDAW_PASSWORD`)
@@ -216,7 +217,8 @@ function tlsOf({ address = [], tls, cacert, cert, certKey, sni }: CommonOptions)
   // An address with `rediss://` turns on TLS for all connections of this command, including those
   // to discovered addresses such as the nodes of a Redis Cluster.
   const isOn = tls === true || address.some((one) => one.startsWith('rediss://'))
-  return isOn || Object.keys(options).length > 0 ? { tls: options } : {}
+  if (!isOn && Object.keys(options).length === 0) return {}
+  return { tls: cacert === undefined ? { ...ownTrust(process.env), ...options } : options }
 }
 
 async function readPassword(file: string, terminal: Terminal): Promise<string> {
