@@ -1,10 +1,11 @@
-# This cache is open: it has no password, and its Ingress accepts all host names. Anyone who can
-# reach the ingress can read, write and flush it. Use it to try Jackdaw, and the chart otherwise.
+# This cache has no password: anyone who reaches its Ingress or Service can read, write and flush it.
+# So it serves only on k3d, minikube and kind, unless you allow more: see JACKDAW_OPEN_NODES below.
+# Use it to try Jackdaw, and the chart otherwise.
 #
 # Generated from charts/jackdaw by `npm run render`. Change the chart, not this file.
 # To choose a namespace: `kubectl apply -n NAMESPACE -f deploy.yaml`.
 # Needs Kubernetes 1.30 or later, because of preStop.sleep. For 1.27 to 1.29, use the output of
-# `helm template jackdaw charts/jackdaw -n NAMESPACE --set ingress.enabled=true --skip-tests --kube-version 1.29.0`.
+# `helm template jackdaw charts/jackdaw -n NAMESPACE --set ingress.enabled=true,auth.enabled=false,auth.localOnly=true --skip-tests --kube-version 1.29.0`.
 ---
 # Source: jackdaw/templates/pdb.yaml
 apiVersion: policy/v1
@@ -41,7 +42,6 @@ metadata:
 automountServiceAccountToken: false
 ---
 # Source: jackdaw/templates/role.yaml
-# Discovery reads the pods of the StatefulSet and their expected number.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -53,6 +53,16 @@ metadata:
     app.kubernetes.io/version: 0.7.0
     helm.sh/chart: jackdaw-0.7.0
 rules:
+  # The first pod creates the secrets, so that no later apply can change them. It must know what the
+  # earlier pods of a rolling update require.
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [list, create, patch]
+    resourceNames: [jackdaw-members]
+  - apiGroups: [apps]
+    resources: [statefulsets, controllerrevisions]
+    verbs: [list]
+  # Discovery reads the pods of the StatefulSet and their expected number.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch]
@@ -244,6 +254,8 @@ spec:
         - name: jackdaw
           image: "jackdaw:dev"
           imagePullPolicy: IfNotPresent
+          # `kubectl describe` then shows why the server has exited.
+          terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:
@@ -300,8 +312,24 @@ spec:
               value: /etc/jackdaw/members/keys
             - name: JACKDAW_MEMBER_VERIFY
               value: "on"
+            - name: JACKDAW_KUBERNETES_KEYS_SECRET
+              value: jackdaw-members
+            # Without a password, a pod serves only on the nodes of k3d, minikube and kind. On other nodes, it
+            # exits until you run `kubectl create configmap jackdaw-open --from-literal=open=true`.
+            - name: JACKDAW_OPEN_NODES
+              value: k3d-*,minikube,minikube-m*,kind-control-plane*,kind-worker*
+            - name: JACKDAW_KUBERNETES_NODE
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+            - name: JACKDAW_OPEN_ANYWHERE
+              valueFrom:
+                configMapKeyRef:
+                  name: jackdaw-open
+                  key: open
+                  optional: true
             - name: JACKDAW_PROTECTED_MODE
-              value: "off"
+              value: "on"
           ports:
             - name: http
               containerPort: 8080
@@ -363,7 +391,7 @@ spec:
         - name: member-keys
           secret:
             secretName: jackdaw-members
-            # Without this secret, the members accept everybody who reaches their ports.
+            # The first pod creates this secret, before it opens a port.
             optional: true
             defaultMode: 0440
             items:

@@ -1,5 +1,6 @@
 # `skaffold dev --port-forward` builds the image after every change and deploys it to the current
-# Kubernetes context. k3d, kind and minikube need no registry.
+# Kubernetes context. k3d, kind and minikube need no registry. As with deploy.yaml, the cache has no
+# password, and serves only on these clusters.
 # `-p single` deploys one pod without replicas, which starts faster. `-p ha` deploys five pods with
 # two replicas, spread over nodes.
 apiVersion: skaffold/v4beta13
@@ -25,6 +26,8 @@ deploy:
         chartPath: charts/jackdaw
         setValues:
           logLevel: debug
+          auth.enabled: false
+          auth.localOnly: true
         setValueTemplates:
           image.repository: "{{.IMAGE_REPO_jackdaw}}"
           image.tag: "{{.IMAGE_TAG_jackdaw}}"

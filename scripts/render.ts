@@ -15,13 +15,15 @@ import { PROFILES } from '../src/config/profiles.ts'
 const root = fileURLToPath(new URL('..', import.meta.url))
 const isCheck = process.argv[2] === '--check'
 
-const HEADER = `# This cache is open: it has no password, and its Ingress accepts all host names. Anyone who can
-# reach the ingress can read, write and flush it. Use it to try Jackdaw, and the chart otherwise.
+const VALUES = 'ingress.enabled=true,auth.enabled=false,auth.localOnly=true'
+const HEADER = `# This cache has no password: anyone who reaches its Ingress or Service can read, write and flush it.
+# So it serves only on k3d, minikube and kind, unless you allow more: see JACKDAW_OPEN_NODES below.
+# Use it to try Jackdaw, and the chart otherwise.
 #
 # Generated from charts/jackdaw by \`npm run render\`. Change the chart, not this file.
 # To choose a namespace: \`kubectl apply -n NAMESPACE -f deploy.yaml\`.
 # Needs Kubernetes 1.30 or later, because of preStop.sleep. For 1.27 to 1.29, use the output of
-# \`helm template jackdaw charts/jackdaw -n NAMESPACE --set ingress.enabled=true --skip-tests --kube-version 1.29.0\`.
+# \`helm template jackdaw charts/jackdaw -n NAMESPACE --set ${VALUES} --skip-tests --kube-version 1.29.0\`.
 `
 /** The version of Kubernetes for deploy.yaml. Older versions render fewer features. */
 const KUBERNETES_VERSION = '1.36.0'
@@ -35,15 +37,7 @@ function render(): string | null {
   // `kubectl apply` would start the pods of `helm test`.
   const helm = spawnSync(
     'helm',
-    [
-      'template',
-      'jackdaw',
-      'charts/jackdaw',
-      '--set=ingress.enabled=true',
-      '--skip-tests',
-      '--kube-version',
-      KUBERNETES_VERSION,
-    ],
+    ['template', 'jackdaw', 'charts/jackdaw', `--set=${VALUES}`, '--skip-tests', '--kube-version', KUBERNETES_VERSION],
     {
       cwd: root,
       encoding: 'utf8',

@@ -62,9 +62,8 @@ logLevel: info
 # idleTimeoutMs, forwardTimeoutMs, maxStaleMs, ack, unshardedDatabases, notifyKeyspaceEvents,
 # partition, startWaitMs, maxAbsenceMs, slowRequestMs, protectedMode, httpTls, respTls, clusterTls,
 # textTls, grpcTls, movingAddress. With `evictionPolicy: noeviction`, `partition` is `refuse` by
-# default. Protected mode is off, because a pod's clients are all remote: without a password, anyone
-# who can reach the Service can read and write.
-options: { protectedMode: "off" }
+# default.
+options: {}
 
 # Client protocols. A disabled protocol has no container or Service port.
 protocols:
@@ -143,8 +142,8 @@ backup:
 # The member keys, which all members share. They sign gossip and protect the streams between members.
 members:
   # -- Existing secret with the member keys: 16 to 64 bytes in base64, one key per line. Pods pick
-  # up changes without a restart. Empty: `helm install` creates the `NAME-members` secret and keeps
-  # it. `helm template` and Argo CD cannot: with a login they require this value. May be a template.
+  # up changes without a restart. Empty: a key is generated once, in the `NAME-members` secret. May
+  # be a template.
   existingSecret: ""
   # -- Secret key that holds the member keys.
   secretKey: keys
@@ -159,10 +158,13 @@ members:
 # Client authentication: one password, or users. Each of `password`, `existingSecret` and
 # `usersSecret` enables it. Pods pick up changes without a restart.
 auth:
-  # -- Require a password. Without another source, `helm install` generates it in the `NAME-auth`
-  # secret, and upgrades keep it. `helm template` and Argo CD cannot, so they require
-  # `auth.existingSecret`.
-  enabled: false
+  # -- Require a password. Without another source, it is generated once, in the `NAME-auth` secret.
+  # `false`: anyone who reaches a client port can read, write and flush. Empty: `true`, but the
+  # upgrade of a release without that password is refused.
+  enabled: null
+  # -- Without a login, serve only on a local cluster or with the `jackdaw-open` ConfigMap, as
+  # `deploy.yaml` does.
+  localOnly: false
   # -- The password, in quotes and without whitespace. It is stored in the `NAME-auth` secret. This
   # value and the two secrets require a login even if `auth.enabled` is false. Set only one of them.
   password: ""
@@ -174,6 +176,8 @@ auth:
   usersSecret: ""
   # -- Secret key that holds the users.
   usersSecretKey: users.acl
+  # -- User as whom `jackdaw` logs in inside a pod. Its line needs a `>password`, not only a hash.
+  cliUser: ""
 
 # TLS on the client ports. Port 9090 (metrics and health) has no TLS.
 tls:
@@ -301,7 +305,7 @@ grpcService:
   annotations: { traefik.ingress.kubernetes.io/service.serversscheme: h2c }
 
 ingress:
-  # -- Create an Ingress. Without `auth`, anyone who can reach it can read, write and flush.
+  # -- Create an Ingress.
   enabled: false
   # -- Ingress class. Empty: the cluster default. For Google, AWS and Azure load balancers, see
   # docs/guides/platforms.md.
@@ -374,7 +378,7 @@ serviceAccount:
 
 rbac:
   # -- Create the Role in templates/role.yaml and bind it to the service account. If false, you must
-  # grant these permissions yourself. `discovery: dns` needs none.
+  # grant these permissions yourself. With `helm install`, `discovery: dns` needs none.
   create: true
 
 podDisruptionBudget:
@@ -406,8 +410,8 @@ autoscaling:
   metrics: []
 
 topologySpread:
-  # -- What the scheduler does if it cannot spread the pods evenly: `ScheduleAnyway` or
-  # `DoNotSchedule`. Use `DoNotSchedule` in production, with a node for each pod.
+  # -- What the scheduler does if every node has a pod already: `ScheduleAnyway` or `DoNotSchedule`.
+  # Use `DoNotSchedule` in production, with a node for each pod.
   whenUnsatisfiable: ScheduleAnyway
   # -- Spread pods across zones as well as nodes. Every node must have a zone label: the scheduler
   # ignores nodes without one.

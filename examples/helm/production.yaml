@@ -1,11 +1,10 @@
 # Values for production that follow the checklist in docs/operating/security.md. They work with each
 # profile, and with Helm, Argo CD and Flux. The cluster needs cert-manager and the Prometheus
-# Operator. Replace the image, the issuer, the namespaces and the URL, and create the two secrets:
+# Operator. Replace the image, the issuer, the namespaces and the URL, and create the secret:
 #
-#   kubectl create secret generic jackdaw-members -n caches --from-literal=keys="$(openssl rand -base64 32)"
 #   kubectl create secret generic jackdaw-users -n caches --from-file=users.acl
 #
-# docs/guides/users.md shows a users.acl with a user for each application.
+# docs/guides/users.md shows a users.acl with a user for each application, and the user `ops`.
 profile: cache
 image:
   repository: registry.example.com/jackdaw
@@ -16,10 +15,9 @@ resources:
 # Needs a node for each pod. After a drain, uncordon the node before you drain the next one.
 topologySpread:
   whenUnsatisfiable: DoNotSchedule
-members:
-  existingSecret: jackdaw-members
 auth:
   usersSecret: jackdaw-users
+  cliUser: ops
 tls:
   certManager:
     enabled: true

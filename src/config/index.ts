@@ -16,8 +16,8 @@ export {
   databaseBits,
   hasPasswords,
   type LogLevel,
-  needsLogin,
   type Options,
+  refusesStrangers,
 } from './option-table.ts'
 export { helpText, portAdvice, shortHelpText } from './options.ts'
 export type { OtlpProtocol } from './otlp.ts'

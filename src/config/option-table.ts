@@ -66,6 +66,9 @@ export interface Options {
   readonly kubernetesStatefulSet: string | null
   readonly kubernetesServiceLabel: string | null
   readonly kubernetesPrimaryLabel: string | null
+  readonly kubernetesKeysSecret: string | null
+  readonly kubernetesPasswordSecret: string | null
+  readonly kubernetesNode: string | null
   readonly podUid: string | null
   readonly zone: string | null
   readonly replicas: number
@@ -95,6 +98,9 @@ export interface Options {
   readonly passwordFile: string | null
   readonly password: Password | null
   readonly protectedMode: 'on' | 'off'
+  readonly openNodes: string | null
+  readonly openAnywhere: 'true' | 'false'
+  readonly lockOutClients: 'on' | 'off'
   readonly allowedHosts: string
   readonly logLevel: LogLevel
   readonly slowRequestMs: number
@@ -286,7 +292,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   memberVerify: {
     type: { kind: 'choice', values: ['on', 'off'] },
     fallback: 'on',
-    doc: 'Reject members without a member key. `off` accepts them, while you introduce the first key or certificates in a running cluster. A member with a login but without member keys accepts members on other machines only with `off`.',
+    doc: 'Reject members without a member key. `off` accepts them, while you introduce the first key or certificates in a running cluster. Without member keys, a member with a login or in protected mode accepts members on other machines only with `off`.',
   },
   memberCertificates: {
     type: FILE,
@@ -389,6 +395,19 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallbackText: 'none',
     doc: 'A label with the value `true` that every new pod has. The primary of `unshardedDatabases` keeps it on its own pod only, so that a Service can select that pod. Needs `kubernetesServiceLabel`.',
   },
+  kubernetesKeysSecret: {
+    type: DNS_NAME,
+    fallback: null,
+    fallbackText: 'none',
+    doc: 'The secret that is mounted as `memberKeysFile`. If that file is missing, the pod reads the secret, or creates it.',
+  },
+  kubernetesPasswordSecret: {
+    type: DNS_NAME,
+    fallback: null,
+    fallbackText: 'none',
+    doc: 'The same for `passwordFile`.',
+  },
+  kubernetesNode: { type: DNS_NAME, fallback: null, fallbackText: 'none', doc: "This pod's node, for `openNodes`." },
   podUid: {
     type: { kind: 'text', pattern: /^[A-Za-z0-9-]{1,64}$/, rule: 'a UID of 1 to 64 letters, digits and hyphens' },
     fallback: null,
@@ -631,6 +650,26 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
       'Serve only clients on this machine while no password is set. Cross-site browser requests are refused too. The container image turns it off, ' +
       'because all clients of a container come from other machines.',
   },
+  openNodes: {
+    type: {
+      kind: 'text',
+      pattern: /^[a-z0-9.-]+\*?(?:,[a-z0-9.-]+\*?)*$/,
+      rule: 'a comma-separated list of node names, which may end with *',
+    },
+    fallback: null,
+    fallbackText: 'none',
+    doc: 'Nodes on which a pod without a password turns protected mode off. On other nodes, it exits.',
+  },
+  openAnywhere: {
+    type: { kind: 'choice', values: ['true', 'false'] },
+    fallback: 'false',
+    doc: 'Treat every node as one of `openNodes`.',
+  },
+  lockOutClients: {
+    type: { kind: 'choice', values: ['on', 'off'] },
+    fallback: 'on',
+    doc: 'With `off`, a pod exits if its rolling update introduces `kubernetesPasswordSecret`.',
+  },
   allowedHosts: {
     type: {
       kind: 'text',
@@ -687,6 +726,11 @@ export function databaseBits(databases: string): number {
 /** Whether a password or users are configured. */
 export function hasPasswords({ aclFile, passwordFile, password }: Options): boolean {
   return aclFile !== null || passwordFile !== null || password !== null
+}
+
+/** Whether a client on another machine is refused unless it identifies itself. */
+export function refusesStrangers(options: Options): boolean {
+  return needsLogin(options) || options.protectedMode === 'on'
 }
 
 /** Whether clients must identify themselves, with a password or a certificate. */

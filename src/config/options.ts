@@ -12,6 +12,7 @@ import { parseArgs } from 'node:util'
 import { parseAddress } from '../lib/address.ts'
 import { ConfigError } from './config-error.ts'
 import type { Machine } from './machine.ts'
+import { protectedModeOf } from './open-nodes.ts'
 import {
   type AnyOptionRow,
   EVERY_ADDRESS,
@@ -95,9 +96,10 @@ export function readOptions(argv: readonly string[], env: Environment, machine: 
   // IPv6 is switched off.
   if (filled['host'] === '*') filled['host'] = machine.addresses.some(isIPv6) ? '::' : '0.0.0.0'
   // The name of the pod wins, because Kustomize renames a StatefulSet without changing variables.
-  if (filled['discovery'] === 'kubernetes')
+  if (filled['kubernetesNamespace'] !== null)
     filled['kubernetesStatefulSet'] = POD_NAME.exec(String(filled['name']))?.[1] ?? filled['kubernetesStatefulSet']
   filled['maxClients'] = Math.min(Number(filled['maxClients']), clientsLimit(machine))
+  filled['protectedMode'] = protectedModeOf(filled as unknown as Options)
   const options = Object.freeze(filled as unknown as Options)
   refuseContradictions(options, machine)
   return options
@@ -235,6 +237,7 @@ function refuseContradictions(options: Options, machine: Machine): void {
   refuseKeys(options)
   refuseTls(options)
   refuseUsers(options)
+  refuseSecrets(options)
   if (options.movingAddress !== null && parseAddress(options.movingAddress) === null)
     throw new ConfigError(`movingAddress is ${options.movingAddress}, but its port must be from 1 to 65535`)
   const { maxValueBytes, maxBodyBytes, maxInputBytes, maxMemoryBytes, outputBufferLimitBytes, drainMs, stopTimeoutMs } =
@@ -333,6 +336,17 @@ function refuseTls(options: Options): void {
 function refuseUsers(options: Options): void {
   const given = (['aclFile', 'passwordFile', 'password'] as const).filter((name) => options[name] !== null)
   if (given.length > 1) throw new ConfigError(`${given.slice(0, 2).join(' and ')} are both set: set only one`)
+}
+
+function refuseSecrets(options: Options): void {
+  for (const [secret, file] of [
+    ['kubernetesKeysSecret', 'memberKeysFile'],
+    ['kubernetesPasswordSecret', 'passwordFile'],
+  ] as const) {
+    const missing = ([file, 'kubernetesNamespace', 'kubernetesStatefulSet'] as const).find((name) => !options[name])
+    if (options[secret] !== null && missing !== undefined)
+      throw new ConfigError(`${secret} is set, but ${missing} is not`)
+  }
 }
 
 function refuseEqualPorts(options: Options): void {

@@ -12,6 +12,7 @@ import {
   needsLogin,
   OPTION_NAMES,
   type Options,
+  refusesStrangers,
 } from './option-table.ts'
 import { clientsLimit, type Environment, URL_OF_SERVICE } from './options.ts'
 import { REDIS_SETTINGS_PAGE } from './redis-settings.ts'
@@ -37,10 +38,10 @@ const LEAST_LOCAL_CLIENTS = 1000
  */
 const OF_SERVICES = /_(?:SERVICE_HOST|SERVICE_PORT(?:_[A-Z0-9_]+)?|PORT_\d+_(?:TCP|UDP|SCTP)(?:_(?:PROTO|PORT|ADDR))?)$/
 /**
- * An environment variable that belongs to the `jackdaw` command-line client, which may run in the
- * same container. It is not reported as an unknown option.
+ * The environment variables that belong to the `jackdaw` command-line client, which may run in the
+ * same container. They are not reported as unknown options.
  */
-const OF_COMMAND_LINE = 'JACKDAW_ADDRESSES'
+const OF_COMMAND_LINE = ['JACKDAW_ADDRESSES', 'JACKDAW_CLI_USER']
 
 /**
  * Returns the warnings about risky options, one sentence each. A warning about an environment
@@ -72,7 +73,7 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
     )
   }
   const lacksKeys = options.memberKeys === null && options.memberKeysFile === null
-  if (!isLoopback(options.host) && (options.memberVerify === 'off' || (lacksKeys && !needsLogin(options)))) {
+  if (!isLoopback(options.host) && (options.memberVerify === 'off' || (lacksKeys && !refusesStrangers(options)))) {
     advice.push(
       `ports ${options.gossipPort} and ${options.peerPort} accept any member: anyone who can reach them can read and change all keys. Start all members with the same ${envOf('memberKeys')}, which "openssl rand -base64 32" creates, and with memberVerify=on`,
     )
@@ -127,7 +128,7 @@ function expectsOtherMachines({ discovery, seeds }: Options): boolean {
 }
 
 function unknownVariables(env: Environment): string[] {
-  const known = new Set([...OPTION_NAMES.map(envOf), OF_COMMAND_LINE])
+  const known = new Set([...OPTION_NAMES.map(envOf), ...OF_COMMAND_LINE])
   return Object.keys(env).filter(
     (name) =>
       name.startsWith(ENVIRONMENT_PREFIX) &&

@@ -3,13 +3,14 @@
  * the streams between members.
  *
  * The file with the keys may appear while the members are already running, because it can be an
- * optional Kubernetes Secret. Each pod gets the file at a different time. So a member starts to use
- * the keys at once, but accepts members without keys for five more minutes. `key-rotation.ts`
- * handles later changes of the file.
+ * optional Kubernetes Secret. Each pod gets the file at a different time. So a running member
+ * starts to use the keys at once, but accepts members without keys for five more minutes. A member
+ * that starts with keys accepts them only until the time that a comment in the file names.
+ * `key-rotation.ts` handles later changes of the file.
  */
 import { stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { needsLogin, type Options } from '../config/index.ts'
+import { type Options, refusesStrangers } from '../config/index.ts'
 import { isLoopback } from '../lib/address.ts'
 import { certificateParser } from '../lib/certificate.ts'
 import type { Clock } from '../lib/clock.ts'
@@ -20,9 +21,8 @@ import { KeyRing } from '../membership/index.ts'
 import { type MemberCertificate, StreamSecurity } from '../transport/stream-security.ts'
 import { KeyRotation, SPREAD_MS } from './key-rotation.ts'
 
-const NO_KEYS =
-  'there is no member key, so anyone who can reach the member ports can read and change all keys. On Kubernetes, create one: ' +
-  'kubectl create secret generic jackdaw-members --from-literal=keys="$(openssl rand -base64 32)"'
+const NO_KEYS = 'there is no member key yet, so anyone who can reach the member ports can read and change all keys'
+const KEYLESS_UNTIL = '# Members without a key are accepted until '
 
 /** Whether gossip and streams without a key are rejected. */
 export type MemberVerify = 'on' | 'off'
@@ -41,18 +41,33 @@ export interface MemberKeysOptions {
 
 /**
  * Returns the address on which the ports for members listen. Without member keys, these ports would
- * bypass a login, so they are then open only to this machine. Throws if the member expects to be
- * reached from other machines in that case.
+ * bypass a login or protected mode, so they are then open only to this machine. Throws if the
+ * member expects to be reached from other machines in that case.
  */
 export function hostForMembers(options: Options, hasKeys: boolean): string {
   const { advertiseHost, discovery, host, memberVerify } = options
-  if (hasKeys || memberVerify === 'off' || !needsLogin(options) || isLoopback(host)) return host
+  if (hasKeys || memberVerify === 'off' || !refusesStrangers(options) || isLoopback(host)) return host
   if (isLoopback(advertiseHost)) return advertiseHost
   if (discovery === 'none') return '127.0.0.1'
   throw new Error(
-    'clients need a login, but there is no member key, so anyone could join the cluster and read all keys. Start all members with the same ' +
+    'a login or protected mode keeps strangers out, but there is no member key, so anyone could join the cluster and read all keys. Start all members with the same ' +
       'JACKDAW_MEMBER_KEYS, which "openssl rand -base64 32" creates, or accept the risk with --member-verify=off',
   )
+}
+
+/**
+ * Returns the file with the first key of a cluster. `keylessAtMs` is the present time if members
+ * without a key may be running, which must be accepted until they have the file too.
+ */
+export function firstKeyFile(key: Buffer, keylessAtMs: number | null): string {
+  const comment = keylessAtMs === null ? '' : `${KEYLESS_UNTIL}${new Date(keylessAtMs + SPREAD_MS).toISOString()}\n`
+  return `${key.toString('base64')}\n${comment}`
+}
+
+/** Returns for how long a file still accepts members without a key: at most `SPREAD_MS`. */
+function keylessMs(content: string, nowMs: number): number {
+  const untilMs = Date.parse(content.split(KEYLESS_UNTIL)[1]?.split(/\s/)[0] ?? '')
+  return Math.max(0, Math.min(untilMs - nowMs || 0, SPREAD_MS))
 }
 
 export class MemberKeys {
@@ -66,19 +81,23 @@ export class MemberKeys {
 
   /**
    * Reads the keys and certificates, and reloads their files whenever they change. Rejects if a
-   * file cannot be read.
+   * file cannot be read. `standIn` is the content of `memberKeysFile` until that file exists.
    */
-  static async open(options: MemberKeysOptions, clock: Clock, logger: Logger): Promise<MemberKeys> {
+  static async open(options: MemberKeysOptions, clock: Clock, logger: Logger, standIn?: string): Promise<MemberKeys> {
     const { memberKeys, memberKeysFile, memberVerify, memberCertificates, clusterId } = options
     let keys = memberKeys
+    let verifyInMs = 0
     if (memberKeysFile !== null) {
       let rotation: KeyRotation | undefined
       const file = {
         name: 'member keys',
         paths: [memberKeysFile],
         isOptional: (await stat(dirname(memberKeysFile)).catch(() => null)) !== null,
-        parse: ([content = '']: readonly string[]) =>
-          content === '' && keys === null ? null : SecretKeys.parseFile(content),
+        standIn,
+        parse: ([content = '']: readonly string[]) => {
+          if (keys === null) verifyInMs = keylessMs(content, clock.wallMs())
+          return content === '' && keys === null ? null : SecretKeys.parseFile(content)
+        },
         changed: (changed: SecretKeys | null) => {
           if (changed === null) return
           if (keys === null) clock.after(SPREAD_MS, () => own.#verify(memberVerify))
@@ -105,7 +124,10 @@ export class MemberKeys {
       certificate = await watchFiles(files, clock, logger)
     }
     const own = new MemberKeys(keys, certificate)
-    if (keys !== null) own.#verify(memberVerify)
+    if (verifyInMs > 0) {
+      logger.info({ verifyInMs }, 'the member key is new: members without it are accepted until they have it too')
+      clock.after(verifyInMs, () => own.#verify(memberVerify))
+    } else if (keys !== null) own.#verify(memberVerify)
     return own
   }
 

@@ -24,9 +24,14 @@ type UserOptions = Pick<
 
 /**
  * Creates the access control from the options. Rejects if the ACL file or the password file cannot
- * be read or has an error.
+ * be read or has an error. `standIn` is the content of that file until it exists.
  */
-export async function openAccess(options: UserOptions, clock: Clock, logger: Logger): Promise<AccessControl> {
+export async function openAccess(
+  options: UserOptions,
+  clock: Clock,
+  logger: Logger,
+  standIn?: string,
+): Promise<AccessControl> {
   const { aclFile, passwordFile, password, protectedMode, allowedHosts } = options
   const commands = new CommandIndex(commandPermissions(COMMANDS))
   const path = aclFile ?? passwordFile
@@ -53,6 +58,7 @@ export async function openAccess(options: UserOptions, clock: Clock, logger: Log
   const file = {
     name: 'users',
     paths: [path],
+    standIn,
     parse: ([text = '']: readonly string[]) => parse(text),
     changed: (users: readonly User[]) => access.replace(users),
   }

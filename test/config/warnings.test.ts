@@ -65,7 +65,11 @@ test('a member that others must reach, but that listens on this machine only, is
 })
 
 test('ports for members that other machines reach without a member key are a warning', () => {
-  assert.match(advice({}, ['--host=*'])[0] as string, /^ports 7946 and 7947 accept any member.*JACKDAW_MEMBER_KEYS/)
+  assert.equal(advice({}, ['--host=*']), [], 'protected mode closes them')
+  assert.match(
+    advice({}, ['--host=*', '--protected-mode=off'])[0] as string,
+    /^ports 7946 and 7947 accept any member.*JACKDAW_MEMBER_KEYS/,
+  )
 })
 
 test('required client certificates count as a login, except at a port without TLS', () => {

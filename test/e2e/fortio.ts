@@ -66,6 +66,8 @@ export interface Target {
   readonly parts: readonly Part[]
   /** The `Host` header. Default: the host of the URL. */
   readonly host?: string
+  /** `USER:PASSWORD`. Default: no login. */
+  readonly login?: string | undefined
   /** For all URLs together. Default: the rate for a rolling update. */
   readonly callsPerSecond?: number
 }
@@ -134,7 +136,7 @@ function loadParts(
   seconds: number,
   signal: AbortSignal,
 ): Promise<readonly FortioReport[]> {
-  const { name, parts, host, callsPerSecond = CALLS_PER_SECOND } = target
+  const { name, parts, host, login, callsPerSecond = CALLS_PER_SECOND } = target
   const share = (whole: number) => `${Math.ceil(whole / parts.length)}`
   return Promise.all(
     parts.map(async ({ path, body }) => {
@@ -152,6 +154,7 @@ function loadParts(
       ]
       args.push('-timeout', '3s', '-labels', name, '-json', '-')
       if (host !== undefined) args.push('-H', `Host: ${host}`)
+      if (login !== undefined) args.push('-user', login)
       if (body !== undefined) args.push('-content-type', 'application/json', '-payload', body)
       args.push(new URL(path, settings.loadUrl).href)
       return JSON.parse(

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { run } from './command.ts'
-import { IngressClient } from './ingress-client.ts'
+import { IngressClient, withLogin } from './ingress-client.ts'
 import { Kube } from './kube.ts'
 import type { Context } from './scenario.ts'
 import type { Settings } from './settings.ts'
@@ -22,19 +22,24 @@ export class Release {
   readonly kube: Kube
   /** Host name at the ingress. */
   readonly host: string
-  readonly client: IngressClient
+  client: IngressClient
+  /** `USER:PASSWORD`, if the release has a generated password. */
+  login: string | undefined
+  readonly #ingressUrl: string
   readonly #name: string
 
   constructor(settings: Settings, namespace: string, name: string = 'jackdaw') {
     this.kube = new Kube(settings.image, namespace, name)
     this.#name = name
+    this.#ingressUrl = settings.ingressUrl
     this.host = `${name}.${namespace}.example.com`
     this.client = new IngressClient(settings.ingressUrl, CONNECTIONS, READ_TIMEOUT_MS, this.host)
   }
 
   /**
    * Installs the release and waits until all pods are ready and the ingress responds, if it is
-   * enabled. `values` have the format of `--set`, and override those of `file`.
+   * enabled. `values` have the format of `--set`, and override those of `file`. The release is
+   * open unless they have `auth.enabled`, for which `null` selects the default.
    */
   async install(image: string, values: readonly string[], file?: string, chart: string = CHART): Promise<void> {
     await this.#helm([
@@ -44,9 +49,19 @@ export class Release {
       ...(file === undefined ? [] : ['--values', file]),
       '--set',
       `ingress.enabled=true,ingress.host=${this.host}`,
-      ...setting([...imageTag(image), ...values]),
+      ...setting([...imageTag(image), ...(chart === CHART ? ['auth.enabled=false'] : []), ...values]),
       ...WAITING,
     ])
+    await this.logIn()
+  }
+
+  /** Makes `client` use the generated password, if there is one. */
+  async logIn(): Promise<void> {
+    const password = await this.kube.secret(`${this.kube.name}-auth`, 'password')
+    if (password === '') return
+    this.login = `default:${password}`
+    this.client.close()
+    this.client = new IngressClient(withLogin(this.#ingressUrl, this.login), CONNECTIONS, READ_TIMEOUT_MS, this.host)
   }
 
   /** Installs the release with a values file and the image. */

@@ -12,6 +12,11 @@ export interface Answer {
 
 const TIMEOUT_MS = 3_000
 
+/** Returns the URL with `USER:PASSWORD`, if there is a login. */
+export function withLogin(url: string, login: string | undefined): string {
+  return login === undefined ? url : url.replace('://', `://${login}@`)
+}
+
 export class IngressClient {
   readonly #base: string
   readonly #timeoutMs: number

@@ -5,13 +5,16 @@ import { fileURLToPath } from 'node:url'
 import { type CommandOptions, run } from './command.ts'
 
 export const NAMESPACE = 'jackdaw-e2e'
-const MANIFEST = fileURLToPath(new URL('../../deploy.yaml', import.meta.url))
+export const MANIFEST = fileURLToPath(new URL('../../deploy.yaml', import.meta.url))
 /**
  * Time limit for the deletion of pods. After an outage of the API server, a kubelet may learn of a
  * deletion only after minutes.
  */
 const GONE_SECONDS = 240
 const POLL_MS = 250
+
+/** JavaScript for the HTTP headers with the password of the pod that runs it, if it has one. */
+const LOGIN_OF_POD = `process.env.JACKDAW_PASSWORD_FILE ? { authorization: 'Bearer ' + fs.readFileSync(process.env.JACKDAW_PASSWORD_FILE, 'utf8').trim() } : {}`
 
 /** The strictest Pod Security Standard. The chart must comply with it. */
 const PROFILE = 'pod-security.kubernetes.io/enforce=restricted'
@@ -52,6 +55,23 @@ export class Kube {
       })
     await remove('statefulsets', '--all', '--namespace', name, '--cascade=foreground')
     await remove('namespace', name)
+  }
+
+  /** Lets the pods of `deploy.yaml` serve on a cluster that is not local. */
+  async allowOpenCache(): Promise<void> {
+    await this.kubectl(['create', 'configmap', 'jackdaw-open', '--from-literal=open=true'])
+  }
+
+  /** Returns the text of a key in a secret, or an empty string if the secret does not exist. */
+  async secret(name: string, key: string): Promise<string> {
+    const encoded = await this.kubectl([
+      'get',
+      'secret',
+      name,
+      '--ignore-not-found',
+      `--output=jsonpath={.data.${key}}`,
+    ])
+    return Buffer.from(encoded, 'base64').toString()
   }
 
   async apply(): Promise<void> {
@@ -180,7 +200,7 @@ export class Kube {
 
   /** Writes a value through one pod, without the ingress. */
   async putKey(pod: string, key: string, value: string): Promise<void> {
-    const options = JSON.stringify({ method: 'PUT', body: value })
+    const options = `{ method: 'PUT', body: ${JSON.stringify(value)}, headers: ${LOGIN_OF_POD} }`
     const status = await this.evaluate(
       pod,
       `fetch('http://127.0.0.1:8080/v1/${encodeURIComponent(key)}', ${options}).then((answer) => process.stdout.write(String(answer.status)))`,
@@ -191,7 +211,8 @@ export class Kube {
   /** Reads and deletes a key through one pod, without the ingress. */
   takeKey(pod: string, key: string): Promise<string> {
     const url = `http://127.0.0.1:8080/v1/${encodeURIComponent(key)}`
-    const script = `fetch('${url}').then(async (answer) => { process.stdout.write(await answer.text()); await fetch('${url}', { method: 'DELETE' }) })`
+    const script = `const headers = ${LOGIN_OF_POD}
+      fetch('${url}', { headers }).then(async (answer) => { process.stdout.write(await answer.text()); await fetch('${url}', { method: 'DELETE', headers }) })`
     return this.evaluate(pod, script)
   }
 

@@ -36,6 +36,7 @@ import { upgradedFromPrevious } from './scenarios/previous-release.ts'
 import { primaryService } from './scenarios/primary-service.ts'
 import { rolledAsStore, rolledWithReplicaReads } from './scenarios/profiles.ts'
 import { queueRestored } from './scenarios/queue.ts'
+import { closedElsewhere, manifestUpdated, templateClosed, templateUpdated } from './scenarios/rendered.ts'
 import { resized } from './scenarios/resize.ts'
 import { rolledOnManyKeys, rolledOnTheList, rolledUnderWrites } from './scenarios/roll.ts'
 import { scaled } from './scenarios/scale.ts'
@@ -54,6 +55,8 @@ const SCENARIOS: readonly Scenario[] = [
   applied,
   judged,
   installedByHelm,
+  closedElsewhere,
+  templateClosed,
   installedAsSubchart,
   installedWithFiles,
   grpcServed,
@@ -63,6 +66,8 @@ const SCENARIOS: readonly Scenario[] = [
   upgradedValues,
   upgradedVersion,
   ...upgradedFromPrevious,
+  manifestUpdated,
+  templateUpdated,
   badImage,
   keysRotated,
   secured,

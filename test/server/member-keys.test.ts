@@ -8,7 +8,7 @@ import { readOptions } from '../../src/config/options.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SecretKeys } from '../../src/lib/secret-keys.ts'
 import { KeyRing } from '../../src/membership/index.ts'
-import { hostForMembers, MemberKeys, type MemberVerify } from '../../src/server/member-keys.ts'
+import { firstKeyFile, hostForMembers, MemberKeys, type MemberVerify } from '../../src/server/member-keys.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { until } from '../support/until.ts'
 
@@ -44,7 +44,7 @@ test('keys that appear while the member runs are used at once, and required five
     clock.advance(2_000)
     await until(() => clock.pending >= pending, 'the file to be read')
   }
-  assert.match(warnings.join(), /^there is no member key.*kubectl create secret generic jackdaw-members/)
+  assert.match(warnings.join(), /^there is no member key yet/)
   await check()
   assert.is(keys.gossip.hasKeys, false)
   writeFileSync(memberKeysFile, KEY)
@@ -57,6 +57,24 @@ test('keys that appear while the member runs are used at once, and required five
   clock.advance(10_000)
   assert.equal([keys.gossip.hasKeys, ...strictness(keys)], [true, true, true], 'a deleted file removes no key')
   rmSync(folder, { recursive: true })
+})
+
+test('a member that starts with the first key accepts members without it only until the time in the file', async () => {
+  const strictAfter = async (keylessAgoMs: number | null, ...stepsMs: number[]): Promise<boolean[]> => {
+    const clock = new FakeClock()
+    const file = firstKeyFile(Buffer.alloc(32, 1), keylessAgoMs === null ? null : clock.wallMs() - keylessAgoMs)
+    const options = { memberKeys: null, memberKeysFile: '/not/mounted', memberVerify: 'on', ...PLAIN } as const
+    const keys = await MemberKeys.open(options, clock, SILENT, file)
+    assert.ok(keys.gossip.hasKeys)
+    return stepsMs.map((ms) => {
+      clock.advance(ms)
+      return strictness(keys).every(Boolean)
+    })
+  }
+  assert.equal(await strictAfter(null, 0), [true], 'a new cluster')
+  assert.equal(await strictAfter(100_000, 0, 199_000, 1_000), [false, false, true])
+  assert.equal(await strictAfter(300_000, 0), [true], 'a later start')
+  assert.equal(await strictAfter(-86_400_000, 299_000, 1_000), [false, true], 'a wrong clock')
 })
 
 test('a member whose key file is replaced accepts the old key for ten minutes', async () => {
@@ -85,7 +103,7 @@ test('a file in a folder that does not exist is an error', async () => {
   assert.match(String(reason), /ENOENT/)
 })
 
-test('a member with a login but without member keys is closed to members of other machines', () => {
+test('a member with a login or in protected mode, but without member keys, is closed to members of other machines', () => {
   const machine = {
     hostname: 'a',
     addresses: ['10.0.0.7'],
@@ -100,7 +118,9 @@ test('a member with a login but without member keys is closed to members of othe
   assert.throws(() => hostOf('--acl-file=users --seeds=b=b:1'), /JACKDAW_MEMBER_KEYS.*--member-verify=off/)
   assert.is(hostOf('--password=p --seeds=b=b:1', true), '0.0.0.0')
   assert.is(hostOf('--password=p --seeds=b=b:1 --member-verify=off'), '0.0.0.0')
-  assert.is(hostOf('--seeds=b=b:1'), '0.0.0.0')
+  assert.is(hostOf('--protected-mode=on'), '127.0.0.1')
+  assert.throws(() => hostOf('--seeds=b=b:1'), /protected mode.*JACKDAW_MEMBER_KEYS/)
+  assert.is(hostOf('--seeds=b=b:1 --protected-mode=off'), '0.0.0.0')
 })
 
 test.run()

@@ -25,10 +25,10 @@ export function sectionBlocks(page: string, heading: string): ShellBlock[] {
   return blocks
 }
 
-/** Throws unless `output` has a report of fortio with only successful responses. */
+/** Throws unless `output` has reports of fortio, and they have only successful responses. */
 export function requireFortioSuccess(output: string): void {
   const codes = output.match(/^Code .*/gm)?.join('; ') ?? 'no responses'
-  if (!/^Code 200 : \d+ \(100\.0 %\)$/.test(codes)) throw new Error(`fortio reports ${codes}`)
+  if (!/^(Code 200 : \d+ \(100\.0 %\)(; |$))+$/.test(codes)) throw new Error(`fortio reports ${codes}`)
 }
 
 /**

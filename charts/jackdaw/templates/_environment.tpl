@@ -89,6 +89,40 @@
 - name: {{ .variable }}
   value: /etc/jackdaw/auth/{{ .file }}
 {{- end }}
+{{- with .Values.auth.cliUser }}
+- name: JACKDAW_CLI_USER
+  value: {{ quote . }}
+{{- end }}
+{{- $ofPods := include "jackdaw.secretsOfPods" . | fromYaml }}
+{{- with get $ofPods "keys" }}
+- name: JACKDAW_KUBERNETES_KEYS_SECRET
+  value: {{ . }}
+{{- end }}
+{{- with get $ofPods "password" }}
+- name: JACKDAW_KUBERNETES_PASSWORD_SECRET
+  value: {{ . }}
+{{- if (include "jackdaw.authSecret" $ | fromYaml).isDefault }}
+# The update of a release without this password stops at its first pod, until auth.enabled is set.
+- name: JACKDAW_LOCK_OUT_CLIENTS
+  value: "off"
+{{- end }}
+{{- end }}
+{{- if .Values.auth.localOnly }}
+# Without a password, a pod serves only on the nodes of k3d, minikube and kind. On other nodes, it
+# exits until you run `kubectl create configmap jackdaw-open --from-literal=open=true`.
+- name: JACKDAW_OPEN_NODES
+  value: k3d-*,minikube,minikube-m*,kind-control-plane*,kind-worker*
+- name: JACKDAW_KUBERNETES_NODE
+  valueFrom:
+    fieldRef:
+      fieldPath: spec.nodeName
+- name: JACKDAW_OPEN_ANYWHERE
+  valueFrom:
+    configMapKeyRef:
+      name: jackdaw-open
+      key: open
+      optional: true
+{{- end }}
 {{- if .Values.members.certificateSecret }}
 - name: JACKDAW_MEMBER_CERTIFICATES
   value: /etc/jackdaw/member-certificates
@@ -112,8 +146,6 @@
 # For the command line in the pod.
 - name: JACKDAW_ADDRESSES
   value: rediss://$(JACKDAW_NAME).$(JACKDAW_ADVERTISE_DOMAIN):6379
-- name: NODE_EXTRA_CA_CERTS
-  value: /etc/jackdaw/tls/ca.crt
 {{- end }}
 {{- end }}
 {{- with (.Values.tracing).endpoint }}

@@ -247,47 +247,18 @@ manifest before and disappears, Kubernetes sets it to 1, and all pods but one st
 {{- end -}}
 
 {{/*
-The secret with the member keys: name, key, isOwn if the chart creates it, and isOptional if the pods
-may start without it.
+Not empty if installed pods share a node. There may be no other node for them, so `DoNotSchedule`
+then only spreads them evenly.
 */}}
-{{- define "jackdaw.memberSecret" -}}
-{{- $members := .Values.members -}}
-{{- if $members.existingSecret -}}
-{{- dict "name" (tpl $members.existingSecret .) "key" $members.secretKey | toYaml -}}
-{{- else -}}
-{{- $needsLogin := or (include "jackdaw.authSecret" .) (eq .Values.tls.clients "require") -}}
-{{- $isOptional := or (not $needsLogin) (eq $members.verify "off") -}}
-{{- dict "name" (printf "%s-members" (include "jackdaw.fullname" .)) "key" "keys" "isOwn" true "isOptional" $isOptional | toYaml -}}
+{{- define "jackdaw.podsShareNode" -}}
+{{- $name := include "jackdaw.fullname" . -}}
+{{- $nodes := list -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- range until (int .spec.replicas) -}}
+{{- $nodes = lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name .) | dig "spec" "nodeName" "" | append $nodes | compact -}}
 {{- end -}}
 {{- end -}}
-
-{{/*
-The secret with the login of clients: name, key, the file in the pod and the variable that names it,
-and isOwn if the chart creates the secret. Empty without a login.
-*/}}
-{{- define "jackdaw.authSecret" -}}
-{{- $password := dict "file" "password" "variable" "JACKDAW_PASSWORD_FILE" -}}
-{{- with .Values.auth -}}
-{{- if .usersSecret -}}
-{{- dict "name" (tpl .usersSecret $) "key" .usersSecretKey "file" "users.acl" "variable" "JACKDAW_ACL_FILE" | toYaml -}}
-{{- else if .existingSecret -}}
-{{- dict "name" (tpl .existingSecret $) "key" .existingSecretPasswordKey | merge $password | toYaml -}}
-{{- else if or .enabled .password -}}
-{{- dict "name" (printf "%s-auth" (include "jackdaw.fullname" $)) "key" "password" "isOwn" true | merge $password | toYaml -}}
-{{- end -}}
-{{- end -}}
-{{- end -}}
-
-{{/* The variable with the password for the command line. Empty without a login, and with users. */}}
-{{- define "jackdaw.passwordVariable" -}}
-{{- $secret := include "jackdaw.authSecret" . | fromYaml -}}
-{{- if and $secret (not .Values.auth.usersSecret) -}}
-- name: JACKDAW_PASSWORD
-  valueFrom:
-    secretKeyRef:
-      name: {{ $secret.name }}
-      key: {{ $secret.key | quote }}
-{{- end -}}
+{{- if ne (len $nodes) (uniq $nodes | len) -}}true{{- end -}}
 {{- end -}}
 
 {{/* The secret with the certificate for clients. Empty without TLS. */}}

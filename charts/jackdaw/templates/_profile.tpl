@@ -12,6 +12,8 @@ A scale-down then does not restart the pod that stays.
 {{/* The options that the chart passes to the server, in addition to the profile. */}}
 {{- define "jackdaw.givenOptions" -}}
 {{- $options := deepCopy (.Values.options | default dict) -}}
+{{- /* All clients of a pod are remote. With a login, protected mode has no effect. */ -}}
+{{- $_ := .Values.auth.localOnly | default false | ternary "on" "off" | dict "protectedMode" | merge $options -}}
 {{- with .Values.copies -}}
 {{- $_ := eq (toString .) "all" | ternary "all" (sub (int .) 1) | set $options "replicas" -}}
 {{- end -}}

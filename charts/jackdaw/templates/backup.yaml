@@ -50,8 +50,8 @@ spec:
                 - name: JACKDAW_ADDRESSES
                   value: {{ $tls | empty | ternary "" "rediss://" }}{{ include "jackdaw.fullname" . }}.{{ .Release.Namespace }}.svc:{{ .Values.service.respPort }}
                 {{- if $tls }}
-                - name: NODE_EXTRA_CA_CERTS
-                  value: /etc/jackdaw/tls/ca.crt
+                - name: JACKDAW_TLS_CERT_FILE
+                  value: /etc/jackdaw/tls/tls.crt
                 {{- end }}
                 {{- with $backup.user }}
                 - name: JACKDAW_USER
@@ -92,6 +92,8 @@ spec:
                 # The secret of a public certificate has no ca.crt.
                 optional: true
                 items:
+                  - key: tls.crt
+                    path: tls.crt
                   - key: ca.crt
                     path: ca.crt
             {{- end }}

@@ -72,7 +72,7 @@ spec:
         - port: 53
         - port: 53
           protocol: UDP
-    {{- if eq $.Values.discovery "kubernetes" }}
+    {{- if include "jackdaw.usesApi" $ }}
     # The API server. Some network plugins check the port of its Service, others the port of its
     # endpoints.
     - ports:

@@ -1,11 +1,23 @@
-{{- if and .Values.rbac.create (eq .Values.discovery "kubernetes") }}
-# Discovery reads the pods of the StatefulSet and their expected number.
+{{- if and .Values.rbac.create (include "jackdaw.usesApi" .) }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ include "jackdaw.fullname" . }}
   {{- include "jackdaw.metadata" (dict "root" .) | nindent 2 }}
 rules:
+  {{- with include "jackdaw.secretsOfPods" . | fromYaml }}
+  # The first pod creates the secrets, so that no later apply can change them. It must know what the
+  # earlier pods of a rolling update require.
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [list, create, patch]
+    resourceNames: [{{ values . | sortAlpha | join ", " }}]
+  - apiGroups: [apps]
+    resources: [statefulsets, controllerrevisions]
+    verbs: [list]
+  {{- end }}
+  {{- if eq .Values.discovery "kubernetes" }}
+  # Discovery reads the pods of the StatefulSet and their expected number.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch]
@@ -28,5 +40,6 @@ rules:
       {{- range until 100 }}
       - {{ include "jackdaw.fullname" $ }}-{{ . }}
       {{- end }}
+  {{- end }}
   {{- end }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- if and .Values.rbac.create (eq .Values.discovery "kubernetes") }}
+{{- if and .Values.rbac.create (include "jackdaw.usesApi" .) }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:

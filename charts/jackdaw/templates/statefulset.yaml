@@ -51,7 +51,7 @@ spec:
         {{- mergeOverwrite $annotations (.Values.podAnnotations | default dict) | toYaml | nindent 8 }}
     spec:
       serviceAccountName: {{ include "jackdaw.serviceAccountName" . }}
-      automountServiceAccountToken: {{ eq .Values.discovery "kubernetes" }}
+      automountServiceAccountToken: {{ include "jackdaw.usesApi" . | empty | not }}
       # Otherwise Kubernetes creates variables such as JACKDAW_PORT for Services, which look like
       # options.
       enableServiceLinks: false
@@ -84,6 +84,10 @@ spec:
         - maxSkew: 1
           topologyKey: {{ . }}
           whenUnsatisfiable: {{ $.Values.topologySpread.whenUnsatisfiable }}
+          {{- if and (eq . "kubernetes.io/hostname") (eq $.Values.topologySpread.whenUnsatisfiable "DoNotSchedule") (not (include "jackdaw.podsShareNode" $)) }}
+          # At most one pod on each node, for any number of pods.
+          minDomains: 100
+          {{- end }}
           labelSelector:
             matchLabels:
               {{- include "jackdaw.selectorLabels" $ | nindent 14 }}
@@ -103,6 +107,8 @@ spec:
           args:
             {{- toYaml . | nindent 12 }}
           {{- end }}
+          # `kubectl describe` then shows why the server has exited.
+          terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
             {{- toYaml .Values.securityContext | nindent 12 }}
           env:
@@ -197,12 +203,13 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       volumes:
+        {{- $ofPods := include "jackdaw.secretsOfPods" . | fromYaml }}
         {{- with include "jackdaw.memberSecret" . | fromYaml }}
         - name: member-keys
           secret:
             secretName: {{ .name }}
-            {{- if .isOptional }}
-            # Without this secret, the members accept everybody who reaches their ports.
+            {{- if hasKey $ofPods "keys" }}
+            # The first pod creates this secret, before it opens a port.
             optional: true
             {{- end }}
             defaultMode: 0440
@@ -214,6 +221,9 @@ spec:
         - name: auth
           secret:
             secretName: {{ .name }}
+            {{- if hasKey $ofPods "password" }}
+            optional: true
+            {{- end }}
             defaultMode: 0440
             items:
               - key: {{ .key | quote }}

@@ -6,6 +6,12 @@ templates:
   - templates/networkpolicy.yaml
 release:
   name: jackdaw
+  namespace: caches
+kubernetesProvider:
+  scheme:
+    "v1/ServiceAccount": { gvr: { version: v1, resource: serviceaccounts }, namespaced: true }
+  objects:
+    - { apiVersion: v1, kind: ServiceAccount, metadata: { name: default, namespace: caches } }
 tests:
   - it: can read pods and StatefulSets, and write nothing
     template: templates/role.yaml

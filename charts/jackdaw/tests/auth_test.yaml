@@ -1,6 +1,5 @@
 suite: passwords and users
 templates:
-  - templates/auth-secret.yaml
   - templates/backup.yaml
   - templates/statefulset.yaml
   - templates/tests/cluster.yaml
@@ -13,15 +12,63 @@ kubernetesProvider:
   objects:
     - { apiVersion: v1, kind: ServiceAccount, metadata: { name: default, namespace: caches } }
 tests:
-  - it: needs no login by default
+  - it: requires a password by default
     template: templates/statefulset.yaml
     asserts:
-      - notContains: { path: "spec.template.spec.containers[0].env", content: { name: JACKDAW_ACL_FILE }, any: true }
+      - contains: { path: &env "spec.template.spec.containers[0].env", content: &file { name: JACKDAW_PASSWORD_FILE, value: /etc/jackdaw/auth/password } }
+      - notContains: { path: *env, content: { name: JACKDAW_KUBERNETES_PASSWORD_SECRET }, any: true }
+  - it: is open only with auth.enabled=false
+    template: templates/statefulset.yaml
+    set: { auth.enabled: false }
+    asserts:
+      - notContains: { path: *env, content: *file }
+      - contains: { path: *env, content: { name: JACKDAW_PROTECTED_MODE, value: "off" } }
+  - it: refuses to lock out the clients of an open release, and names both ways on
+    template: templates/statefulset.yaml
+    kubernetesProvider: &open
+      scheme: &workload
+        "apps/v1/StatefulSet": { gvr: { group: apps, version: v1, resource: statefulsets }, namespaced: true }
+      objects:
+        - apiVersion: apps/v1
+          kind: StatefulSet
+          metadata: { name: jackdaw, namespace: caches }
+          spec: { replicas: 3.0, template: { spec: { volumes: [{ secret: { secretName: jackdaw-members } }] } } }
+    asserts:
+      - failedTemplate: { errorPattern: "Nothing was changed.*auth.enabled=false.*auth.enabled=true" }
+  - it: refuses that too if the open pods have outlived their StatefulSet
+    template: templates/statefulset.yaml
+    release: { upgrade: true }
+    kubernetesProvider:
+      scheme:
+        "apps/v1/StatefulSet": { gvr: { group: apps, version: v1, resource: statefulsets }, namespaced: true }
+        "v1/Pod": { gvr: { version: v1, resource: pods }, namespaced: true }
+      objects:
+        - { apiVersion: v1, kind: Pod, metadata: { name: jackdaw-0, namespace: caches }, spec: { volumes: [] } }
+    asserts:
+      - failedTemplate: { errorPattern: Nothing was changed }
+  - it: closes an open release if a value asks for that
+    template: templates/statefulset.yaml
+    set: { auth.enabled: true }
+    kubernetesProvider: *open
+    asserts:
+      - contains: { path: *env, content: *file }
+  - it: upgrades a release that has the default password
+    template: templates/statefulset.yaml
+    kubernetesProvider:
+      scheme: *workload
+      objects:
+        - apiVersion: apps/v1
+          kind: StatefulSet
+          metadata: { name: jackdaw, namespace: caches }
+          spec: { replicas: 3.0, template: { spec: { volumes: [{ emptyDir: {} }, { secret: { secretName: jackdaw-auth } }] } } }
+    asserts:
+      - contains: { path: *env, content: *file }
   - it: mounts the users of an existing secret
     template: templates/statefulset.yaml
     set:
-      auth: { usersSecret: logins, usersSecretKey: acl }
+      auth: { usersSecret: logins, usersSecretKey: acl, cliUser: ops }
     asserts:
+      - contains: { path: *env, content: { name: JACKDAW_CLI_USER, value: ops } }
       - contains:
           path: spec.template.spec.volumes
           content: { name: auth, secret: { secretName: logins, defaultMode: 288, items: [{ key: acl, path: users.acl }] } }
@@ -35,37 +82,11 @@ tests:
       auth.usersSecret: logins
     asserts:
       - contains: { path: "spec.containers[0].env", content: { name: LOGIN, value: required } }
-  - it: generates a password
-    template: templates/auth-secret.yaml
-    set:
-      auth.enabled: true
-    asserts:
-      - matchRegex: { path: data.password, pattern: "^[A-Za-z0-9]{32}$", decodeBase64: true }
-  - it: keeps the password in an upgrade
-    template: templates/auth-secret.yaml
-    set:
-      auth.enabled: true
-    kubernetesProvider: &installed
-      scheme:
-        "v1/Secret": { gvr: { version: v1, resource: secrets }, namespaced: true }
-      objects:
-        - { apiVersion: v1, kind: Secret, metadata: { name: jackdaw-auth, namespace: caches }, data: { password: a2VwdA== } }
-    asserts:
-      - equal: { path: data.password, value: kept, decodeBase64: true }
-  - it: replaces the password by a given one
-    template: templates/auth-secret.yaml
-    set:
-      auth.password: "012345"
-    kubernetesProvider: *installed
-    asserts:
-      - equal: { path: data.password, value: "012345", decodeBase64: true }
   - it: gives the password of an existing secret to the pods, the test and the backup
     set:
       auth: { existingSecret: application, existingSecretPasswordKey: redis-password }
       backup: { enabled: true, existingClaim: backups }
     asserts:
-      - template: templates/auth-secret.yaml
-        hasDocuments: { count: 0 }
       - template: templates/statefulset.yaml
         contains:
           path: spec.template.spec.volumes

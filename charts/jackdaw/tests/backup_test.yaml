@@ -31,7 +31,9 @@ tests:
         documentIndex: 1
       - equal:
           path: spec.jobTemplate.spec.template.spec.containers[0].env
-          value: [{ name: JACKDAW_ADDRESSES, value: "jackdaw.caches.svc:6379" }]
+          value:
+            - { name: JACKDAW_ADDRESSES, value: "jackdaw.caches.svc:6379" }
+            - { name: JACKDAW_PASSWORD, valueFrom: { secretKeyRef: { name: jackdaw-auth, key: password } } }
         documentIndex: 1
       - equal: { path: "spec.jobTemplate.spec.template.spec.volumes[0].persistentVolumeClaim.claimName", value: jackdaw-backup }
         documentIndex: 1
@@ -77,11 +79,11 @@ tests:
           path: spec.jobTemplate.spec.template.spec.containers[0].env
           value:
             - { name: JACKDAW_ADDRESSES, value: "rediss://jackdaw.caches.svc:6379" }
-            - { name: NODE_EXTRA_CA_CERTS, value: /etc/jackdaw/tls/ca.crt }
+            - { name: JACKDAW_TLS_CERT_FILE, value: /etc/jackdaw/tls/tls.crt }
             - { name: JACKDAW_USER, value: saver }
             - { name: JACKDAW_PASSWORD, valueFrom: { secretKeyRef: { name: saver, key: password } } }
       - contains: { path: "spec.jobTemplate.spec.template.spec.containers[0].args", content: --cert=/etc/jackdaw/client/tls.crt }
-      - equal: { path: "spec.jobTemplate.spec.template.spec.volumes[1].secret.items", value: [{ key: ca.crt, path: ca.crt }] }
+      - equal: { path: "spec.jobTemplate.spec.template.spec.volumes[1].secret.items", value: [{ key: tls.crt, path: tls.crt }, { key: ca.crt, path: ca.crt }] }
       - equal: { path: "spec.jobTemplate.spec.template.spec.volumes[1].secret.optional", value: true }
   - it: rejects a backup that could not log in
     template: templates/statefulset.yaml

@@ -5,18 +5,30 @@ release:
   name: jackdaw
   namespace: caches
 tests:
-  - it: refuses a login without member keys, and names the value and the command
-    set: { auth.existingSecret: login }
+  - it: lets the pods create the key and the password, and stops the update of an open release
     asserts:
-      - failedTemplate: { errorPattern: "members.existingSecret=jackdaw-members, and run: kubectl --namespace caches create secret" }
-  - it: accepts that if the verification of members is turned off
-    set: { auth.existingSecret: "{{ .Release.Name }}-login", members.verify: "off" }
+      - contains: { path: &env "spec.template.spec.containers[0].env", content: { name: JACKDAW_KUBERNETES_KEYS_SECRET, value: jackdaw-members } }
+      - contains: { path: *env, content: { name: JACKDAW_KUBERNETES_PASSWORD_SECRET, value: jackdaw-auth } }
+      - contains: { path: *env, content: { name: JACKDAW_PASSWORD_FILE, value: /etc/jackdaw/auth/password } }
+      - contains: { path: *env, content: { name: JACKDAW_LOCK_OUT_CLIENTS, value: "off" } }
+      - equal: { path: "spec.template.spec.volumes[0].secret.optional", value: true }
+      - equal: { path: "spec.template.spec.volumes[1].secret.optional", value: true }
+  - it: goes on with that update if a value asks for the password
+    set: { auth.enabled: true }
+    asserts:
+      - notContains: { path: *env, content: { name: JACKDAW_LOCK_OUT_CLIENTS }, any: true }
+  - it: gives the pods a token for the secrets, also with discovery by DNS
+    set: { discovery: dns }
+    asserts:
+      - equal: { path: spec.template.spec.automountServiceAccountToken, value: true }
+  - it: lets the pods create no secret that a value names
+    set: { auth.existingSecret: "{{ .Release.Name }}-login", members.existingSecret: keys }
     asserts:
       - equal: { path: "spec.template.spec.volumes[1].secret.secretName", value: jackdaw-login }
-  - it: refuses a password that would differ in each rendering
-    set: { auth.enabled: true, members.existingSecret: keys }
-    asserts:
-      - failedTemplate: { errorPattern: Set auth.existingSecret }
+      - notExists: { path: "spec.template.spec.volumes[0].secret.optional" }
+      - notExists: { path: "spec.template.spec.volumes[1].secret.optional" }
+      - notContains: { path: *env, content: { name: JACKDAW_KUBERNETES_KEYS_SECRET }, any: true }
+      - notContains: { path: *env, content: { name: JACKDAW_KUBERNETES_PASSWORD_SECRET }, any: true }
   - it: makes a label of a version with a revision
     chart: { version: 1.2.3+0a1b2c3d4e5f }
     asserts:

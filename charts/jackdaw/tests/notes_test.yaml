@@ -11,17 +11,18 @@ tests:
   - it: warns about an Ingress without a password, and mentions that it accepts all host names
     set:
       ingress.enabled: true
+      auth.enabled: false
     asserts:
       - matchRegexRaw: { pattern: 'WARNING: The cache is exposed \(ingress.enabled\) and has no password' }
       - matchRegexRaw: { pattern: 'HTTP   all host names, because ingress.host is empty\. A second release' }
   - it: warns about a load balancer without a password
     set:
       service.type: LoadBalancer
+      auth.enabled: false
     asserts:
       - matchRegexRaw: { pattern: 'WARNING: The cache is exposed \(service.type\)' }
   - it: shows the hosts of the Ingress, and how to read the password
     set:
-      auth.enabled: true
       ingress: { enabled: true, host: cache.example.com, grpcHost: grpc.example.com }
     asserts:
       - matchRegexRaw: { pattern: "HTTP   cache.example.com\n  gRPC   grpc.example.com" }

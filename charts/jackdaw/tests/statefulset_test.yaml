@@ -192,8 +192,31 @@ tests:
             - maxSkew: 1
               topologyKey: kubernetes.io/hostname
               whenUnsatisfiable: DoNotSchedule
+              minDomains: 100
               labelSelector:
                 matchLabels: { app.kubernetes.io/name: jackdaw, app.kubernetes.io/instance: jackdaw }
+  - it: keeps installed pods apart that have a node each
+    set: { topologySpread.whenUnsatisfiable: DoNotSchedule }
+    kubernetesProvider:
+      scheme: &workload
+        "apps/v1/StatefulSet": { gvr: { group: apps, version: v1, resource: statefulsets }, namespaced: true }
+        "v1/Pod": { gvr: { version: v1, resource: pods }, namespaced: true }
+      objects:
+        - &three { apiVersion: apps/v1, kind: StatefulSet, metadata: { name: jackdaw, namespace: caches }, spec: { replicas: 3.0 } }
+        - &first { apiVersion: v1, kind: Pod, metadata: { name: jackdaw-0, namespace: caches }, spec: { nodeName: a } }
+        - { apiVersion: v1, kind: Pod, metadata: { name: jackdaw-2, namespace: caches }, spec: { nodeName: b } }
+    asserts:
+      - exists: { path: "spec.template.spec.topologySpreadConstraints[0].minDomains" }
+  - it: strands no installed pod that shares a node
+    set: { topologySpread.whenUnsatisfiable: DoNotSchedule }
+    kubernetesProvider:
+      scheme: *workload
+      objects:
+        - *three
+        - *first
+        - { apiVersion: v1, kind: Pod, metadata: { name: jackdaw-2, namespace: caches }, spec: { nodeName: a } }
+    asserts:
+      - notExists: { path: "spec.template.spec.topologySpreadConstraints[0].minDomains" }
   - it: can also spread pods over zones
     set:
       topologySpread.zones: true
@@ -270,6 +293,8 @@ tests:
           content: { name: JACKDAW_MEMBER_CERTIFICATES, value: /etc/jackdaw/member-certificates }
   - it: needs no token for discovery by DNS
     set:
+      members.existingSecret: keys
+      auth.existingSecret: login
       discovery: dns
     asserts:
       - equal:

@@ -7,6 +7,7 @@ import { inNamespace, Release } from '../helm.ts'
 import { ingressRivals } from '../ingress-rivals.ts'
 import { NAMESPACE } from '../kube.ts'
 import type { Context, Scenario } from '../scenario.ts'
+import { requireKeptPassword, requireLogin } from './logins.ts'
 import { requireSigned } from './member-keys.ts'
 
 /** Time from the apply until all pods are ready and the ingress responds. */
@@ -46,6 +47,7 @@ export const applied: Scenario = {
     await requireNoRival()
     await kube.dropNamespace(NAMESPACE)
     await kube.makeNamespace(NAMESPACE)
+    await kube.allowOpenCache()
     const { readyMs, servingMs } = await install(context)
     note('seconds from apply to three ready pods', (readyMs / 1000).toFixed(1))
     note('seconds from apply to a response of the ingress', (servingMs / 1000).toFixed(1))
@@ -81,17 +83,19 @@ async function requireSameCluster({ kube, client }: Context, pod: string): Promi
 }
 
 export const installedByHelm: Scenario = {
-  name: 'helm install leads to three ready pods with signed gossip that pass helm test, and uninstall removes everything',
+  name: 'helm install leads to three ready pods with a password and signed gossip that pass helm test, and uninstall removes them',
   timeoutMs: 240_000,
   async run({ settings, note }) {
     await inNamespace(settings, HELM_NAMESPACE, async () => {
       const release = new Release(settings, HELM_NAMESPACE)
       const startedAt = performance.now()
-      await release.install(settings.image, [])
+      await release.install(settings.image, ['auth.enabled=null'])
       note('seconds from helm install to three ready pods', ((performance.now() - startedAt) / 1000).toFixed(1))
       await requireSigned(release)
+      await requireLogin(release)
       const said = await release.test()
       if (!/Phase: +Succeeded/.test(said)) throw new Error(`helm test did not succeed:\n${said}`)
+      await requireKeptPassword(release)
       await release.uninstall()
       const kinds =
         'statefulsets,services,endpointslices,poddisruptionbudgets,roles,rolebindings,ingresses,persistentvolumeclaims'

@@ -24,6 +24,7 @@ export const overlaid: Scenario = {
   long: true,
   async run({ settings }) {
     await inNamespace(settings, NAMESPACE, async () => {
+      await new Kube(settings.image, NAMESPACE).allowOpenCache()
       const caches: Kube[] = []
       for (const { name, field } of RENAMINGS) {
         const kube = new Kube(settings.image, NAMESPACE, name)

@@ -1,11 +1,14 @@
 /**
- * The update from the image and the chart of the previous release, with each profile. Under load,
- * one pod is updated and rolled back, then all pods, and then all pods are updated again.
+ * The update from the image and the chart of the previous release, with each profile and with a
+ * login. Under load, one pod is updated and rolled back, then all pods, and then all pods are
+ * updated again.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { PROFILES } from '../../../src/config/profiles.ts'
 import { FEATURE_LEVEL } from '../../../src/model/peer-protocol.ts'
+import { whileChecking } from '../checking-client.ts'
 import { imageTag, withRelease } from '../helm.ts'
+import { withLogin } from '../ingress-client.ts'
 import { keyAt, requireKeys, writeKeys } from '../key-set.ts'
 import type { Kube } from '../kube.ts'
 import { whileClientsAreChecked } from '../protocol-clients.ts'
@@ -24,8 +27,13 @@ const MIXED_MS = 10_000
 const AFTER_FLUSH_MS = 1_500
 const REQUESTS = [...READS.parts.slice(2), ...WRITES.parts.slice(1, 3), { path: 'search?prefix=key-0001' }]
 
-export const upgradedFromPrevious: readonly Scenario[] = Object.keys(PROFILES).map((profile) => ({
-  name: `an upgrade from the previous release as ${profile} fails no request, can be rolled back, and restores its backup`,
+const SHAPES = [
+  ...Object.keys(PROFILES).map((profile) => ({ shape: `as ${profile}`, profile, hasLogin: false })),
+  { shape: 'with a login', profile: 'cache', hasLogin: true },
+]
+
+export const upgradedFromPrevious: readonly Scenario[] = SHAPES.map(({ shape, profile, hasLogin }) => ({
+  name: `an upgrade from the previous release ${shape} fails no request, can be rolled back, and restores its backup`,
   timeoutMs: 900_000,
   long: true,
   leftOut(settings) {
@@ -37,18 +45,25 @@ export const upgradedFromPrevious: readonly Scenario[] = Object.keys(PROFILES).m
     const { image, previous } = settings
     if (previous === null) return
     const values = [`profile=${profile}`, ...(profile === 'store' ? volumeValues('persistence', settings) : [])]
+    if (hasLogin) values.push('auth.enabled=true')
     await withRelease(context, NAMESPACE, { values, ...previous }, async (release) => {
-      const { kube, client, host } = release
+      const { kube, client, host, login } = release
       await writeKeys(client)
       const backup = await jackdaw(kube, ['backup'])
 
+      const next = [...imageTag(image), ...(hasLogin ? [] : ['auth.enabled=false'])]
+      if (!hasLogin) {
+        const refusal = await release.beginUpgrade(imageTag(image)).then(() => 'no error', String)
+        if (!/Nothing was changed.*auth.enabled=false/.test(refusal)) throw new Error(`a lock-out got ${refusal}`)
+      }
+
       const updateAll = async (): Promise<void> => {
-        await release.beginUpgrade([...imageTag(image), 'updatePartition=0'])
+        await release.beginUpgrade([...next, 'updatePartition=0'])
         await requireImages(kube, [image, image, image])
         await requireSteady('all pods use the feature level of this build', () => allUse(kube, FEATURE_LEVEL))
       }
       const update = async (): Promise<void> => {
-        await release.beginUpgrade([...imageTag(image), 'updatePartition=2'])
+        await release.beginUpgrade([...next, 'updatePartition=2'])
         await requireImages(kube, [previous.image, previous.image, image])
         await sleep(MIXED_MS)
         await release.beginRollback()
@@ -58,17 +73,23 @@ export const upgradedFromPrevious: readonly Scenario[] = Object.keys(PROFILES).m
         await requireImages(kube, [previous.image, previous.image, previous.image])
         await updateAll()
       }
-      const load = { ...sideReads(`GET and POST, upgrade as ${profile}`, host), parts: REQUESTS }
+      const load = { ...sideReads(`GET and POST, upgrade ${shape}`, host), parts: REQUESTS, login }
       const updateUnderLoad = () => underLoad(context, load, update)
-      await whileClientsAreChecked({ ...context, kube }, updateUnderLoad, kube.name, ['pipelines'])
-      note(`keys checked after the upgrade as ${profile}`, await requireKeys(client, 'after the upgrade'))
+      if (hasLogin)
+        await whileChecking(
+          withLogin(settings.ingressUrl, login),
+          { maxKeys: 2_000, listed: null, host },
+          updateUnderLoad,
+        )
+      else await whileClientsAreChecked({ ...context, kube }, updateUnderLoad, kube.name, ['pipelines'])
+      note(`keys checked after the upgrade ${shape}`, await requireKeys(client, 'after the upgrade'))
 
       await jackdaw(kube, ['flush', '--yes'])
       await sleep(AFTER_FLUSH_MS)
       const { status } = await client.getKey(keyAt(0))
       if (status !== 404) throw new Error(`a read after the flush returned ${status}`)
       await jackdaw(kube, ['restore'], backup)
-      note(`keys checked after the restore as ${profile}`, await requireKeys(client, 'after the restore'))
+      note(`keys checked after the restore ${shape}`, await requireKeys(client, 'after the restore'))
     })
   },
 }))

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { TestCa } from '../../support/certificates.ts'
 import { whileChecking } from '../checking-client.ts'
 import { type Release, withRelease } from '../helm.ts'
-import { IngressClient } from '../ingress-client.ts'
+import { IngressClient, withLogin } from '../ingress-client.ts'
 import { requireKeys, writeKeys } from '../key-set.ts'
 import type { Kube } from '../kube.ts'
 import type { Scenario } from '../scenario.ts'
@@ -75,10 +75,6 @@ export const secured: Scenario = {
         throw new Error(`a request with the login "${login}" returned ${status} ${body} instead of ${expected}`)
     }
   },
-}
-
-function withLogin(url: string, login: string): string {
-  return url.replace('://', `://${login}@`)
 }
 
 /** Changes the users and waits until all pods use them. */

@@ -19,7 +19,6 @@ export const installedAsSubchart: Scenario = {
       ...imageTag(settings.image),
       `persistence.storageClass=${settings.storageClass}`,
       'persistence.size=2Gi',
-      'auth.enabled=true',
       'enabled=true',
     ].map((value) => `--set=redis.${value}`)
     const deploy = (...more: string[]): Promise<string> =>

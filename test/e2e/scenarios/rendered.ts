@@ -1,0 +1,217 @@
+/**
+ * Installations that cannot read the cluster: `deploy.yaml`, and `helm template` as Argo CD uses
+ * it. They are closed by default, and their pods create the secrets.
+ */
+import { readFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { whileChecking } from '../checking-client.ts'
+import { run } from '../command.ts'
+import { CHART, imageTag, inNamespace, Release } from '../helm.ts'
+import { requireKeys, writeKeys } from '../key-set.ts'
+import { type Kube, MANIFEST } from '../kube.ts'
+import type { Context, Scenario } from '../scenario.ts'
+import type { Settings } from '../settings.ts'
+import { sideReads, WRITES } from '../targets.ts'
+import { underLoad } from '../under-load.ts'
+import { requireLogin } from './logins.ts'
+import { requireSigned } from './member-keys.ts'
+
+const NAMESPACE = 'jackdaw-e2e-rendered'
+const ALLOW = 'kubectl create configmap jackdaw-open --from-literal=open=true'
+/** Includes the longest pause of Kubernetes between two starts of a container. */
+const SETTLE_SECONDS = 420
+const REFUSED_WITHIN_MS = 120_000
+/** How long a stopped update is watched. */
+const HALT_MS = 15_000
+
+const withoutPrevious = ({ previous }: Settings): string | null =>
+  previous === null ? 'E2E_PREVIOUS_IMAGE or E2E_PREVIOUS_CHART is not set' : null
+
+export const closedElsewhere: Scenario = {
+  name: 'deploy.yaml serves only on local nodes or with its ConfigMap, and always has a member key',
+  timeoutMs: 600_000,
+  async run(context) {
+    await inRendered(context, async (release) => {
+      const { kube } = release
+      const manifest = manifestOf(MANIFEST, context.settings.image, release)
+      await apply(kube, manifest.replace(/value: k3d-\*.*/, 'value: no-such-node'))
+      for (const ordinal of [0, 1, 2]) await requireRefusal(kube, `jackdaw-${ordinal}`, ALLOW)
+      await kube.allowOpenCache()
+      await kube.settled(SETTLE_SECONDS)
+      await release.reachable()
+      await requireSigned(release)
+      await requireStrangerRefused(kube)
+      await requireKeptSecret(kube, 'jackdaw-members', 'keys', manifest)
+
+      await kube.kubectl(['delete', 'configmap', 'jackdaw-open'])
+      const nodes = await run('kubectl', ['get', 'nodes', '--output=jsonpath={.items[*].metadata.name}'])
+      await apply(kube, manifest.replace(/value: k3d-\*.*/, `value: ${nodes.replaceAll(' ', ',')}`))
+      await kube.settled(SETTLE_SECONDS)
+    })
+  },
+}
+
+export const templateClosed: Scenario = {
+  name: 'helm template leads to pods with a password and a member key, which later syncs keep',
+  timeoutMs: 300_000,
+  async run(context) {
+    await inRendered(context, async (release) => {
+      const manifest = await template(CHART, context.settings.image, release, ['discovery=dns'])
+      await apply(release.kube, manifest)
+      await release.kube.settled(SETTLE_SECONDS)
+      await release.logIn()
+      await requireLogin(release)
+      await requireSigned(release)
+      await requireKeptSecret(release.kube, 'jackdaw-auth', 'password', manifest)
+      for (const pod of await release.kube.pods())
+        if ((await release.kube.restarts(pod)) > 0) throw new Error(`${pod} has crashed`)
+    })
+  },
+}
+
+export const manifestUpdated: Scenario = {
+  name: 'deploy.yaml of the previous release waits for its ConfigMap, gets a member key and rolls back, and no request fails',
+  timeoutMs: 1_200_000,
+  long: true,
+  leftOut: withoutPrevious,
+  async run(context) {
+    const { image, previous } = context.settings
+    if (previous === null) return
+    await inRendered(context, async (release) => {
+      const { kube } = release
+      const old = manifestOf(`${previous.chart}/../../deploy.yaml`, previous.image, release)
+      await updateUnderLoad(context, release, 'deploy.yaml', old, async () => {
+        await apply(kube, manifestOf(MANIFEST, image, release).replace(/value: k3d-\*.*/, 'value: no-such-node'))
+        await requireHalt(kube, ALLOW)
+        await kube.allowOpenCache()
+        await kube.settled(SETTLE_SECONDS)
+        const keys = await kube.secret('jackdaw-members', 'keys')
+        await apply(kube, old)
+        await kube.settled(SETTLE_SECONDS)
+        if ((await kube.secret('jackdaw-members', 'keys')) !== keys) throw new Error('the rollback has changed the key')
+      })
+    })
+  },
+}
+
+export const templateUpdated: Scenario = {
+  name: 'helm template of the previous release stops before it locks out clients, and then gets a member key',
+  timeoutMs: 1_200_000,
+  long: true,
+  leftOut: withoutPrevious,
+  async run(context) {
+    const { image, previous } = context.settings
+    if (previous === null) return
+    await inRendered(context, async (release) => {
+      const { kube } = release
+      const old = await template(previous.chart, previous.image, release, [])
+      await updateUnderLoad(context, release, 'helm template', old, async () => {
+        await apply(kube, await template(CHART, image, release, []))
+        await requireHalt(kube, 'auth.enabled=false')
+        await apply(kube, await template(CHART, image, release, ['auth.enabled=false']))
+        await kube.settled(SETTLE_SECONDS)
+      })
+      const [, until = ''] = /until (\S+)/.exec(await kube.secret('jackdaw-members', 'keys')) ?? []
+      await sleep(Math.max(0, Date.parse(until) - Date.now()))
+      await requireStrangerRefused(kube)
+      await requireKeys(release.client, 'once the key is required')
+    })
+  },
+}
+
+async function inRendered({ settings }: Context, event: (release: Release) => Promise<void>): Promise<void> {
+  const release = new Release(settings, NAMESPACE)
+  await inNamespace(settings, NAMESPACE, () => event(release)).finally(() => release.client.close())
+}
+
+/** Without a host name, the Ingress would take the requests of the other scenarios. */
+function manifestOf(path: string, image: string, { host }: Release): string {
+  const manifest = readFileSync(path, 'utf8').replace('image: "jackdaw:dev"', `image: "${image}"`)
+  return manifest.replace('    - http:', `    - host: ${host}\n      http:`)
+}
+
+function template(chart: string, image: string, { host }: Release, values: readonly string[]): Promise<string> {
+  const all = [...imageTag(image), 'ingress.enabled=true', `ingress.host=${host}`, ...values]
+  return run('helm', ['template', 'jackdaw', chart, '--namespace', NAMESPACE, '--skip-tests', `--set=${all}`])
+}
+
+async function apply(kube: Kube, manifest: string): Promise<void> {
+  await kube.kubectl(['apply', '--filename', '-'], { input: manifest })
+}
+
+async function updateUnderLoad(
+  context: Context,
+  release: Release,
+  name: string,
+  old: string,
+  update: () => Promise<void>,
+): Promise<void> {
+  const { kube, client, host } = release
+  await apply(kube, old)
+  await kube.settled(SETTLE_SECONDS)
+  await release.reachable()
+  await writeKeys(client)
+  const reads = sideReads(`GET and POST, update of ${name}`, host)
+  const load = { ...reads, parts: [...reads.parts.slice(2), ...WRITES.parts.slice(1, 3)] }
+  const options = { maxKeys: 2_000, listed: null, host }
+  await whileChecking(context.settings.ingressUrl, options, () => underLoad(context, load, update))
+  context.note(`keys checked after the update of ${name}`, await requireKeys(client, 'after the update'))
+}
+
+/** Waits until both the log and `kubectl describe` of a pod contain the advice. */
+async function requireRefusal(kube: Kube, pod: string, advice: string): Promise<void> {
+  const giveUpAt = performance.now() + REFUSED_WITHIN_MS
+  for (;;) {
+    const log = await kube.kubectl(['logs', pod]).catch(String)
+    const description = await kube.kubectl(['describe', 'pod', pod]).catch(String)
+    if (log.includes(advice) && description.includes(advice)) return
+    if (performance.now() > giveUpAt) throw new Error(`${pod} does not advise ${advice}:\n${log}\n${description}`)
+    await sleep(1_000)
+  }
+}
+
+/** Requires that the first pod of an update refuses to serve, and that the others stay. */
+async function requireHalt(kube: Kube, advice: string): Promise<void> {
+  const others = (): Promise<string[]> => Promise.all(['jackdaw-0', 'jackdaw-1'].map((pod) => kube.uid(pod)))
+  const before = await others()
+  await requireRefusal(kube, 'jackdaw-2', advice)
+  await sleep(HALT_MS)
+  if (`${await others()}` !== `${before}`) throw new Error('the update has replaced a second pod')
+}
+
+/** The owner sets the secret with `kubectl apply`, which a later apply must not undo. */
+async function requireKeptSecret(kube: Kube, name: string, key: string, manifest: string): Promise<void> {
+  const value = `${(await kube.secret(name, key)).trim()}\n${Buffer.alloc(24, 'next').toString('base64')}\n`
+  await apply(
+    kube,
+    JSON.stringify({ apiVersion: 'v1', kind: 'Secret', metadata: { name }, stringData: { [key]: value } }),
+  )
+  await apply(kube, manifest)
+  await kube.kubectl(['apply', '--server-side', '--force-conflicts', '--filename', '-'], { input: manifest })
+  if ((await kube.secret(name, key)) !== value) throw new Error(`an apply has changed ${name}`)
+}
+
+/** Starts a member with the right cluster ID but no key. The pods must not count it. */
+async function requireStrangerRefused(kube: Kube): Promise<void> {
+  const [address] = await kube.addresses()
+  const args = [`--cluster-id=${NAMESPACE}.jackdaw`, `--seeds=jackdaw-0=${address}:7946`, '--data-dir=/tmp/data']
+  const securityContext = {
+    runAsNonRoot: true,
+    allowPrivilegeEscalation: false,
+    capabilities: { drop: ['ALL'] },
+    seccompProfile: { type: 'RuntimeDefault' },
+  }
+  const image = await kube.kubectl(['get', 'pod', 'jackdaw-0', '--output=jsonpath={.spec.containers[0].image}'])
+  const spec = { enableServiceLinks: false, containers: [{ name: 'jackdaw', image, args, securityContext }] }
+  await apply(kube, JSON.stringify({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'stranger' }, spec }))
+  const giveUpAt = performance.now() + REFUSED_WITHIN_MS
+  for (;;) {
+    const { body } = await kube.readiness('stranger').catch((error) => ({ body: String(error) }))
+    if (body.includes('different member keys')) break
+    if (performance.now() > giveUpAt) throw new Error(`a member without the key reports: ${body}`)
+    await sleep(1_000)
+  }
+  const members = await kube.kubectl(['exec', 'jackdaw-0', '--', 'jackdaw', 'cluster'])
+  if (members.includes('stranger')) throw new Error(`a member without the key has joined:\n${members}`)
+  await kube.kubectl(['delete', 'pod', 'stranger', '--now'])
+}
