@@ -20,6 +20,7 @@ const FIELDS: Readonly<Record<string, string>> = {
   'metadata.namespace': 'n'.repeat(63),
   "metadata.labels['app.kubernetes.io/instance']": 'jackdaw',
   'metadata.uid': '6a1e0f4e-3c0f-4f5e-9f0a-0d8f5ad2b7c1',
+  'spec.nodeName': 'k3d-jackdaw-agent-0',
   'status.podIP': '10.0.0.1',
 }
 

@@ -102,9 +102,9 @@ test('the schema and the option table have the same limits', () => {
 })
 
 test('every option is set by the chart, has a value, or is omitted on purpose', () => {
-  const set = [...page('templates/_environment.tpl').matchAll(/- name: (JACKDAW_(?!ADDRESSES)[A-Z_]+)$/gm)].map(
-    ([, name]) => name,
-  )
+  const set = [
+    ...page('templates/_environment.tpl').matchAll(/- name: (JACKDAW_(?!ADDRESSES|CLI_USER)[A-Z_]+)$/gm),
+  ].map(([, name]) => name)
   const offered = Object.keys(schemaAt('options')?.properties ?? {})
   const placed = (name: keyof Options) =>
     [set.includes(envOf(name)), offered.includes(name), LEFT_OUT.includes(name)].filter(Boolean).length
