@@ -1,5 +1,5 @@
 /** What the kernel holds for a client. Also the contract test of `node:ffi` and `_handle.fd`. */
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { suite } from 'uvu'
@@ -65,6 +65,19 @@ test('the module loads without a warning, also without FFI, and silences no othe
     const { stderr } = spawnSync(process.execPath, [...flags, '--eval', program], { encoding: 'utf8' })
     assert.equal(stderr.match(/Warning: .*/g), ['Warning: other'])
   }
+})
+
+test('one warning is logged if the limits cannot be set, however many ports listen', () => {
+  const program = `
+    import { createServer } from 'node:net'
+    import { ConnectionGate } from '${new URL('../../src/connections/connection-gate.ts', import.meta.url)}'
+    const gate = new ConnectionGate(0, null, { warn: (_, message) => console.log(message) })
+    for (const server of [createServer(), createServer()])
+      gate.watch(server).listen(0, '127.0.0.1', () => server.close())`
+  const logWith = (...flags: string[]): string =>
+    String(execFileSync(process.execPath, [...flags, '--input-type=module', '--eval', program]))
+  assert.is(logWith(), '')
+  assert.match(logWith('--no-experimental-ffi'), /^socket buffers cannot be limited.*\n$/)
 })
 
 test.run()
