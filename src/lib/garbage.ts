@@ -13,7 +13,9 @@
  *
  * A buffer that was in use for some time has left the young generation, and only a collection of
  * the whole heap would find it. That stops the process for tens of milliseconds. The last user of
- * such a buffer therefore calls `discard`, which frees its memory without a collection.
+ * such a buffer therefore calls `discard`, which frees its memory without a collection, after the
+ * current callback. One callback can execute thousands of writes, and each can release a large
+ * value. So the store calls `retire` instead, which frees the memory before the next write.
  *
  * Node needs the flag `--expose-gc` for this (src/launcher/node-flags.ts).
  */
@@ -80,7 +82,12 @@ export function processHeap(storeBytes: () => number): Heap {
       const { used_heap_size, external_memory } = getHeapStatistics()
       return { heapBytes: used_heap_size, bufferBytes: external_memory - storeBytes() }
     },
-    collect: (type) => globalThis.gc?.({ type }),
+    collect: (type) => {
+      globalThis.gc?.({ type })
+      // Another thread frees the buffers, and may get no CPU before the caller allocates again. A
+      // further collection waits for that thread.
+      if (type === 'major') globalThis.gc?.({ type: 'minor' })
+    },
     defer: (task) => process.nextTick(task),
   }
 }
@@ -97,6 +104,7 @@ function detach(buffer: ArrayBuffer): void {
 export class GarbageLimit {
   #heap: Heap | null = null
   #reportedBytes = 0
+  readonly #retired: ArrayBuffer[] = []
   /**
    * The baselines for measuring the growth of buffer memory. The first is the lowest measurement
    * since the last garbage collection, and the second the lowest since the last full collection.
@@ -140,6 +148,21 @@ export class GarbageLimit {
     this.#heap.defer(() => detach(buffer as ArrayBuffer))
   }
 
+  /** Like `discard`, but `freeRetired` frees the buffer earlier. For the memory of the store. */
+  retire(buffer: ArrayBufferLike): void {
+    if (this.#heap === null) return
+    discarded.add(buffer)
+    if (this.#retired.push(buffer as ArrayBuffer) === 1) this.#heap.defer(() => this.freeRetired())
+  }
+
+  /**
+   * Frees the buffers that were passed to `retire`. Call this between two operations on the store,
+   * when no view of a removed entry is in use.
+   */
+  freeRetired(): void {
+    while (this.#retired.length > 0) detach(this.#retired.pop() as ArrayBuffer)
+  }
+
   /**
    * Calls `release` after the current synchronous code has returned. The callback is meant to free
    * memory that this code may still be using.
@@ -149,7 +172,7 @@ export class GarbageLimit {
   }
 
   /**
-   * Cancels a `discard` that was made in the current callback, because the buffer has a new user.
+   * Cancels a `discard` or `retire` that has not taken effect, because the buffer has a new user.
    */
   keep(buffer: ArrayBufferLike): void {
     discarded.delete(buffer)

@@ -10,8 +10,10 @@
  *
  * A copy whose primary is alive but silent is no longer in sync, but stays complete.
  */
+
 import { CommandRunner } from '../collections/index.ts'
 import { CallKind } from '../generated/peer.ts'
+import { garbage } from '../lib/garbage.ts'
 import type { Delta } from '../model/delta.ts'
 import { Entry } from '../model/entry.ts'
 import { EntryHandle } from '../model/entry-handle.ts'
@@ -162,6 +164,7 @@ export class LocalReplicas implements ReceiverEvents {
   #store(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta, accessMark?: number): boolean {
     const { hybrid, store } = this.#context
     const { key, keyStart, keyEnd } = entry
+    garbage.freeRetired()
     hybrid.observe(entry)
     let outcome = store.apply(entry, hybrid.physicalMs(), slot, handle, delta, accessMark)
     // The store has rejected the primary's entry, because it has a newer version of the key. That

@@ -36,6 +36,21 @@ test('V8 accepts the flags, and runs the kind of collection that the server asks
   assert.is(String(output), 'minor true false\nmajor true true\n')
 })
 
+test('a full collection has freed the unused buffers when it returns', () => {
+  const program = `
+    import { processHeap } from '${new URL('../../src/lib/garbage.ts', import.meta.url)}'
+    const heap = processHeap(() => 0)
+    const fill = () => void Array.from({ length: 4 }, () => Buffer.alloc(2 ** 24, 1))
+    let mostBytes = 0
+    for (let round = 0; round < 10; round++) {
+      fill()
+      heap.collect('major')
+      mostBytes = Math.max(mostBytes, process.memoryUsage().arrayBuffers)
+    }
+    console.log(Math.floor(mostBytes / 2 ** 24))`
+  assert.is(String(execFileSync(process.execPath, [...NODE_FLAGS, '--input-type=module', '--eval', program])), '0\n')
+})
+
 test('every stage of the image has the version of Node.js that the tests run on', () => {
   const { devDependencies } = JSON.parse(read('package.json')) as { devDependencies: Record<string, string> }
   const images = [...read('Dockerfile').matchAll(/^FROM (?:--\S+ )?(\S+)/gm)].map(([, image]) => image)

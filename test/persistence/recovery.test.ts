@@ -9,6 +9,7 @@ import { Entry, ValueKind } from '../../src/model/entry.ts'
 import { BatchWriter } from '../../src/persistence/records.ts'
 import type { EvictionPolicy } from '../../src/store/store.ts'
 import { FakeClock } from '../support/fake-clock.ts'
+import { freeDiscardedBuffers, isFreed } from '../support/freed-buffers.ts'
 import { rounds } from '../support/rounds.ts'
 import { FakeDisk } from './fake-disk.ts'
 import { Process, storeOf } from './process.ts'
@@ -144,6 +145,26 @@ test('a value that looks like a batch is not taken for one when a crash cuts its
   const { store } = (await restart(before, 8 * MIB, 'noeviction')).after as Process
   const has = (key: string): boolean => store.peek(Buffer.from(key), 0, key.length, new Entry())
   assert.equal(['kept', 'forged', 'cut'].filter(has), ['kept'])
+})
+
+test('the memory of a replaced value is freed before the next record is loaded', async () => {
+  const clock = new FakeClock()
+  const before = await Process.start(clock, new FakeDisk(clock), 'no')
+  for (const [i, value] of ['x'.repeat(5 * MIB), 'v', 'w'].entries()) before.write('k', value, i + 1)
+  assert.ok(before.stop())
+  freeDiscardedBuffers()
+  const store = storeOf()
+  const apply = store.apply.bind(store)
+  const large = new Entry()
+  const freed: boolean[] = []
+  store.apply = (...args) => {
+    const outcome = apply(...args)
+    if (freed.length === 0) store.peek(Buffer.from('k'), 0, 1, large)
+    freed.push(isFreed(large.value))
+    return outcome
+  }
+  await Process.start(clock, new FakeDisk(clock, before.disk.files), 'no', store)
+  assert.equal(freed, [false, false, true])
 })
 
 test.run()

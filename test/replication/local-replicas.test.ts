@@ -7,6 +7,7 @@ import { Entry } from '../../src/model/entry.ts'
 import { ValueKind } from '../../src/model/item.ts'
 import { sameTerm } from '../../src/placement/index.ts'
 import { ReplicaState } from '../../src/replication/stream/sender.ts'
+import { freeDiscardedBuffers, isFreed } from '../support/freed-buffers.ts'
 import { entry, term } from './fakes.ts'
 import { EARLIER, KEY, LATER, Scene, SLOT } from './replica-scene.ts'
 
@@ -157,6 +158,16 @@ test('a delta without the version before it is not confirmed, and its copy is no
   scene.pass(10)
   assert.equal(arrivals, ['void'])
   assert.not(scene.table.isInSync(SLOT))
+})
+
+test('the memory of a replaced value is freed before the next write of the same callback', () => {
+  freeDiscardedBuffers()
+  const scene = new Scene().streamed(EARLIER, 'x'.repeat(3_000_000))
+  const found = new Entry()
+  assert.ok(scene.store.peek(Buffer.from(KEY), 0, KEY.length, found))
+  for (const ms of [10, 11]) scene.of(EARLIER.name).writeEntry(entry(KEY, 'v', EARLIER.ms + ms, 0, EARLIER.name))
+  scene.pass(10)
+  assert.ok(isFreed(found.value))
 })
 
 test.run()

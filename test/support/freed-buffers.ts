@@ -8,5 +8,9 @@ export function freeDiscardedBuffers(): void {
 /** Whether the memory of each view is freed at the end of this turn. */
 export async function areFreed(views: readonly ArrayBufferView[]): Promise<boolean[]> {
   await new Promise(setImmediate)
-  return views.map(({ buffer }) => (buffer as ArrayBuffer).detached)
+  return views.map(isFreed)
+}
+
+export function isFreed({ buffer }: ArrayBufferView): boolean {
+  return (buffer as ArrayBuffer).detached
 }

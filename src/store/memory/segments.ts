@@ -81,7 +81,7 @@ export class Segments {
     this.takenGranules -= (words.length >>> 1) - granules
     this.#buffers.delete(words.buffer)
     this.#provide(segment, granules).set(words.subarray(0, 2 * granules))
-    garbage.discard(words.buffer)
+    garbage.retire(words.buffer)
   }
 
   /**
@@ -101,6 +101,7 @@ export class Segments {
   adopt(address: number, buffer: ArrayBufferLike): void {
     const words = this.wordsOf(address)
     const at = this.wordAt(address)
+    garbage.retire(words.buffer)
     garbage.keep(buffer)
     this.#buffers.delete(words.buffer)
     this.#provide(address >>> this.shift, words.length >>> 1, buffer)[at] = words[at] as number
@@ -126,7 +127,7 @@ export class Segments {
     this.bytes[segment] = NO_BYTES
     this.#own[segment] = false
     this.#unused.push(segment)
-    garbage.discard(words.buffer)
+    garbage.retire(words.buffer)
   }
 
   /** Whether the block has a segment of its own. */
@@ -145,7 +146,7 @@ export class Segments {
 
   /** Releases all segments. */
   reset(): void {
-    for (const buffer of this.#buffers) garbage.discard(buffer)
+    for (const buffer of this.#buffers) garbage.retire(buffer)
     this.words.length = 1
     this.bytes.length = 1
     this.#own.length = 1

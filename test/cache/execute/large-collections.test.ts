@@ -6,7 +6,7 @@ import { CommandRunner, ListCommand, writeString } from '../../../src/collection
 import { ByteWriter } from '../../../src/lib/bytes.ts'
 import { Entry } from '../../../src/model/entry.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { areFreed, freeDiscardedBuffers } from '../../support/freed-buffers.ts'
+import { areFreed, freeDiscardedBuffers, isFreed } from '../../support/freed-buffers.ts'
 import { type LocalCache, localCache } from '../../support/local-cache.ts'
 import { ask, operationOf, setOf } from '../../support/operations.ts'
 
@@ -105,6 +105,27 @@ test('the memory that RENAME passes on is freed with the new key, not with the o
   ask(local.cache, operationOf(Op.Rename, 'b', 'c'))
   ask(local.cache, operationOf(Op.Delete, 'c'))
   assert.equal(await areFreed([memory]), [true])
+})
+
+test('the memory of a deleted value is freed before the next write of the same callback', () => {
+  freeDiscardedBuffers()
+  const local = withList(5 * MIB)
+  const copies = Array.from({ length: 3 }, () => {
+    ask(local.cache, operationOf(Op.Copy, 'list', 'copy'))
+    const { value } = stored(local, 'copy')
+    ask(local.cache, operationOf(Op.Delete, 'copy'))
+    return value
+  })
+  assert.equal(copies.map(isFreed), [true, true, false])
+})
+
+test('a value that takes the place of an equally large one frees its memory', async () => {
+  freeDiscardedBuffers()
+  const local = withList(5 * MIB)
+  ask(local.cache, operationOf(Op.Copy, 'list', 'copy'))
+  const memories = [stored(local, 'list').value, stored(local, 'copy').value]
+  ask(local.cache, operationOf(Op.Rename, 'list', 'copy'))
+  assert.equal(await areFreed(memories), [false, true])
 })
 
 test('COPY copies a collection once, and both stay independent', () => {
