@@ -21,6 +21,7 @@ import { documentedCommands } from './scenarios/documentation.ts'
 import { memoryFilled } from './scenarios/full-memory.ts'
 import { rolledWhenFull } from './scenarios/full-roll.ts'
 import { grpcServed } from './scenarios/grpc.ts'
+import { guidesFollowed } from './scenarios/guides.ts'
 import { applied, installedByHelm } from './scenarios/install.ts'
 import { keysWritten } from './scenarios/keys.ts'
 import { podDeletedByForce, podKilled, rolledAfterKill } from './scenarios/kill-pod.ts'
@@ -71,6 +72,7 @@ const SCENARIOS: readonly Scenario[] = [
   badImage,
   keysRotated,
   secured,
+  guidesFollowed,
   memoryFilled,
   rolledWhenFull,
   updatesOverlap,
