@@ -22,6 +22,7 @@ const LARGEST = 'x'.repeat(7 * MIB)
 /** The idle connections of each protocol leave this many for the other attacks. */
 const SPARE_CONNECTIONS = 100
 const HTTP2_START = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0', 'latin1')
+const LISTS = ['list-1', 'list-2']
 const HOG = "local t = {} for i = 1, 1e9 do t[i] = string.rep('x', 1e5) .. i end"
 
 export const ATTACKS: Readonly<Record<string, Attack>> = {
@@ -49,17 +50,25 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
     ])
   },
   'whole collections that are read or not': async ({ resp }, signal) => {
-    const keys = ['list-1', 'list-2']
-    const fill = keys.flatMap((key) => [command('DEL', key), ...times(40, () => command('RPUSH', key, LARGE))])
-    const writer = open(resp, Buffer.concat([...fill, command('QUIT')]), signal).resume()
-    await new Promise((closed) => writer.on('close', closed))
+    await fillLists(resp, signal)
     const read = (i: number): Buffer => {
-      const key = keys[i % keys.length] as string
+      const key = LISTS[i % LISTS.length] as string
       const range = command('LRANGE', key, '0', '-1')
       if (i % 3 === 1) return Buffer.concat([command('MULTI'), range, command('EXEC')])
       return i % 3 === 0 ? range : command('EVAL', "return redis.call('LRANGE', KEYS[1], 0, 7)", '1', key)
     }
     return Promise.all([repeat(resp, 9, read, 'waits', signal), repeat(resp, 3, read, 'listens', signal)])
+  },
+  'whole collections that are sorted and copied': async ({ resp }, signal) => {
+    await fillLists(resp, signal)
+    const rewrite = (i: number): Buffer => {
+      const key = LISTS[i] as string
+      const target = `{${key}}copy`
+      const sorts = times(2, () => command('SORT', key, 'ALPHA', 'STORE', target))
+      const copies = times(10, () => [command('DEL', target), command('COPY', key, target)]).flat()
+      return Buffer.concat([...sorts, command('MULTI'), ...copies, command('EXEC'), command('QUIT')])
+    }
+    return repeat(resp, LISTS.length, rewrite, 'listens', signal)
   },
   'large writes': ({ resp }, signal) =>
     repeat(resp, 24, (i) => command('SET', `large-${i}`, i % 8 === 0 ? LARGEST : LARGE), 'reads', signal),
@@ -100,6 +109,17 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       'reads',
       signal,
     ),
+}
+
+/** Gives each of `LISTS` 40 MB, also if two attacks fill them at once. */
+async function fillLists(port: number, signal: AbortSignal): Promise<void> {
+  const fill = LISTS.flatMap((key) => [
+    command('DEL', key),
+    ...times(40, () => command('RPUSH', key, LARGE)),
+    command('LTRIM', key, '0', '39'),
+  ])
+  const writer = open(port, Buffer.concat([...fill, command('QUIT')]), signal).resume()
+  await new Promise((closed) => writer.on('close', closed))
 }
 
 /**
