@@ -159,8 +159,8 @@ members:
 # `usersSecret` enables it. Pods pick up changes without a restart.
 auth:
   # -- Require a password. Without another source, it is generated once, in the `NAME-auth` secret.
-  # `false`: anyone who reaches a client port can read, write and flush. Empty: `true`, but the
-  # upgrade of a release without that password is refused.
+  # `false`: anyone who reaches a client port can read, write and flush. Empty means `true`, except
+  # that an upgrade fails if it would introduce the password.
   enabled: null
   # -- Without a login, serve only on a local cluster or with the `jackdaw-open` ConfigMap, as
   # `deploy.yaml` does.
