@@ -23,6 +23,6 @@ export const DECISIONS: Readonly<Record<string, readonly [string, string]>> = {
   'power-cut-needs-operator': ['!fitsPowerCut(answers, listedCopies, set, syncsWrites)', 'true'],
   'new-volume-counts': ['2 * withSet.length >= set.voters', 'true'],
   'stopped-replica-counts': [" && listedCopies.some(({ since }) => since === 'running' || since === 'crashed')", ''],
-  'new-volume-starts-empty': ['hasVolumes ? absent', 'hasVolumes ? []'],
+  'new-volume-starts-empty': ['[...absent, ...unread]', 'unread'],
   'nearest-copy-wins': ['compareStamps(a.position, b.position)', '0'],
 }
