@@ -234,7 +234,7 @@ spec:
       # Otherwise Kubernetes creates variables such as JACKDAW_PORT for Services, which look like
       # options.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 165
+      terminationGracePeriodSeconds: 170
       securityContext:
         fsGroup: 65532
         runAsGroup: 65532
@@ -374,7 +374,7 @@ spec:
           lifecycle:
             preStop:
               sleep:
-                seconds: 5
+                seconds: 10
           resources:
             limits:
               memory: 768Mi

@@ -25,13 +25,10 @@ const HEADER = `# This cache has no password: anyone who reaches its Ingress or 
 # Needs Kubernetes 1.30 or later, because of preStop.sleep. For 1.27 to 1.29, use the output of
 # \`helm template jackdaw charts/jackdaw -n NAMESPACE --set ${VALUES} --skip-tests --kube-version 1.29.0\`.
 `
-/** The version of Kubernetes for deploy.yaml. Older versions render fewer features. */
-const KUBERNETES_VERSION = '1.36.0'
-/**
- * Versions of Kubernetes that are also checked: the earliest that Chart.yaml allows, and the first
- * with the preStop pause.
- */
-const CHECKED_VERSIONS = ['1.27.0', '1.30.0', KUBERNETES_VERSION]
+/** The earliest version of Kubernetes for deploy.yaml. What it renders suits later ones too. */
+const KUBERNETES_VERSION = '1.30.0'
+/** The versions that are checked begin with the earliest that Chart.yaml allows. */
+const CHECKED_VERSIONS = ['1.27.0', KUBERNETES_VERSION, '1.36.0']
 
 function render(): string | null {
   // `kubectl apply` would start the pods of `helm test`.

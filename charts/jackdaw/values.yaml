@@ -214,7 +214,8 @@ image:
 # -- Names of image pull secrets, in addition to `global.imagePullSecrets`.
 imagePullSecrets: []
 
-# How a pod stops. Its grace period is at least preStopSeconds + timeoutMs + 5 s.
+# How a pod stops. Its grace period is at least preStopSeconds + timeoutMs + 5 s, and before
+# Kubernetes 1.34 minReadySeconds more.
 stop:
   # -- Seconds between pod deletion and SIGTERM. The pod serves and transfers its slots meanwhile.
   # Kubernetes 1.29 and earlier ignore this value.
@@ -229,7 +230,7 @@ stop:
   terminationGracePeriodSeconds: null
 
 # -- Seconds a pod must be ready before the next one is replaced. The ingress needs this time to
-# notice the new pod.
+# notice the new pod. Kubernetes before 1.34 ignores it, so the next pod serves that much longer.
 minReadySeconds: 5
 
 # -- Pods with a lower ordinal are not updated. With 3 pods, 2 updates only the last one. Must be

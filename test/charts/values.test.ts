@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { describedValues } from '../../scripts/tables/values.ts'
+import { parseSize } from '../../src/config/index.ts'
 import { type AnyOptionRow, envOf, OPTION_NAMES, OPTION_TABLE, type Options } from '../../src/config/option-table.ts'
 
 const test = suite('values of the chart')
@@ -65,8 +66,9 @@ function leaves(at: Schema, path: string): string[] {
 
 /** Returns the limits of a value in the format of the option table. */
 function boundsOf({ anyOf = [], ...plain }: Schema): unknown {
+  const isSize = plain.pattern?.includes('KMG')
   const numeric = [plain, ...anyOf].find(({ minimum }) => minimum !== undefined)
-  return plain.enum ?? plain.pattern ?? { min: numeric?.minimum, max: numeric?.maximum }
+  return plain.enum ?? (isSize ? undefined : plain.pattern) ?? { min: numeric?.minimum, max: numeric?.maximum }
 }
 
 function bounds(option: keyof Options): unknown {
@@ -99,6 +101,15 @@ test('the schema and the option table have the same limits', () => {
   const further = Object.entries(schemaAt('options')?.properties ?? {})
   assert.ok(further.length > 0)
   for (const [name, allowed] of further) assert.equal(boundsOf(allowed), bounds(name as keyof Options), name)
+})
+
+test('the schema accepts the same sizes as a member', () => {
+  const sizes = ['maxValueBytes', 'maxBodyBytes', 'maxInputBytes', 'outputBufferLimitBytes'].map(
+    (name) => `options.${name}`,
+  )
+  for (const path of ['maxMemoryBytes', ...sizes])
+    for (const text of ['256M', '1G', '64k', '256Mi', '256mb', '1.5 GiB', '1.5', '1048576', '9B', '1Ti', '1e9', 'much'])
+      assert.is(new RegExp(schemaAt(path)?.pattern ?? '').test(text), parseSize(text) !== null, `${path}: ${text}`)
 })
 
 test('every option is set by the chart, has a value, or is omitted on purpose', () => {

@@ -27,6 +27,7 @@ import { keysWritten } from './scenarios/keys.ts'
 import { podDeletedByForce, podKilled, rolledAfterKill } from './scenarios/kill-pod.ts'
 import { installedWithFiles, judged } from './scenarios/manifests.ts'
 import { keysRotated } from './scenarios/member-keys.ts'
+import { newPodNoticed } from './scenarios/min-ready.ts'
 import { shrunkOntoNewVolume } from './scenarios/new-volume.ts'
 import { nodeCut } from './scenarios/node-cut.ts'
 import { drained, nodeCrashed } from './scenarios/nodes.ts'
@@ -70,6 +71,7 @@ const SCENARIOS: readonly Scenario[] = [
   manifestUpdated,
   templateUpdated,
   badImage,
+  newPodNoticed,
   keysRotated,
   secured,
   guidesFollowed,

@@ -74,9 +74,9 @@
   value: {{ .Values.persistence.sync | quote }}
 {{- end }}
 - name: JACKDAW_DRAIN_MS
-  value: {{ int .Values.stop.drainMs | quote }}
+  value: {{ add .Values.stop.drainMs (include "jackdaw.longerDrainMs" .) | quote }}
 - name: JACKDAW_STOP_TIMEOUT_MS
-  value: {{ int .Values.stop.timeoutMs | quote }}
+  value: {{ add .Values.stop.timeoutMs (include "jackdaw.longerDrainMs" .) | quote }}
 {{- with .Values.logLevel }}
 - name: JACKDAW_LOG_LEVEL
   value: {{ . }}

@@ -157,14 +157,31 @@ imagePullSecrets:
 {{- if kindIs "float64" . -}}{{ int64 . }}{{- else -}}{{ . }}{{- end -}}
 {{- end -}}
 
-{{/* Kubernetes supports the sleep action since 1.30 (beta). It needs no program in the image. */}}
-{{- define "jackdaw.preStopSeconds" -}}
-{{- if semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version -}}{{ .Values.stop.preStopSeconds }}{{- else -}}0{{- end -}}
+{{/*
+Before 1.34, Kubernetes ignores minReadySeconds if pods start in parallel, and deletes the next pod
+at once. That pod then serves for these additional seconds, so that the ingress notices the new one.
+*/}}
+{{- define "jackdaw.ignoredSeconds" -}}
+{{- if semverCompare "<1.34.0-0" .Capabilities.KubeVersion.Version -}}{{ int .Values.minReadySeconds }}{{- else -}}0{{- end -}}
 {{- end -}}
 
-{{/* The sum of preStopSeconds, the stop timeout and 5 s. preStopSeconds counts on every version of Kubernetes, so that the result is the same. */}}
+{{/* Not empty if Kubernetes has the sleep action: since 1.30 (beta). It needs no program in the image. */}}
+{{- define "jackdaw.canSleep" -}}
+{{- if semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version -}}true{{- end -}}
+{{- end -}}
+
+{{- define "jackdaw.preStopSeconds" -}}
+{{- if include "jackdaw.canSleep" . -}}{{ add .Values.stop.preStopSeconds (include "jackdaw.ignoredSeconds" .) }}{{- else -}}0{{- end -}}
+{{- end -}}
+
+{{/* The time that is added to the drain and the stop timeout, where Kubernetes cannot sleep. */}}
+{{- define "jackdaw.longerDrainMs" -}}
+{{- if include "jackdaw.canSleep" . -}}0{{- else -}}{{ mul 1000 (include "jackdaw.ignoredSeconds" .) }}{{- end -}}
+{{- end -}}
+
+{{/* The sum of the pauses, the stop timeout and 5 s. preStopSeconds counts on every version of Kubernetes. */}}
 {{- define "jackdaw.stopSeconds" -}}
-{{- add (int .Values.stop.preStopSeconds) (ceil (divf .Values.stop.timeoutMs 1000)) 5 -}}
+{{- add (int .Values.stop.preStopSeconds) (include "jackdaw.ignoredSeconds" .) (ceil (divf .Values.stop.timeoutMs 1000)) 5 -}}
 {{- end -}}
 
 {{/* A deleted pod may wait for other pods during the part of its grace period that the stop does not need. */}}

@@ -1,4 +1,19 @@
 {{/*
+The parents of a route. This and the next template write the defaults of the Gateway API, because
+Argo CD reports a field that the API server has added as a difference.
+*/}}
+{{- define "jackdaw.parentRefs" -}}
+{{- $parents := list -}}
+{{- range . -}}{{- $parents = dict "group" (dig "group" "gateway.networking.k8s.io" .) "kind" "Gateway" | merge (omit . "group") | append $parents -}}{{- end -}}
+{{- toYaml $parents -}}
+{{- end -}}
+
+{{/* The backends of a rule. Arguments: the name and the port of a Service. */}}
+{{- define "jackdaw.backendRefs" -}}
+{{- dict "group" "" "kind" "Service" "name" (first .) "port" (last .) "weight" 1 | list | toYaml -}}
+{{- end -}}
+
+{{/*
 The load balancers of clouds check `/` by default, which returns the whole cache, or 401. This says
 what points the check at `/ready`: annotations for the `ingress` or the `service`, and the `kind` of
 object in health-check.yaml. Empty for other ingress classes, and if the values configure the check.

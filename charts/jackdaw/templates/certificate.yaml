@@ -21,6 +21,7 @@ spec:
     - {{ . }}
     - {{ . }}.{{ $namespace }}
     - {{ . }}.{{ $namespace }}.svc
+    - {{ . }}.{{ $namespace }}.svc.cluster.local
     {{- end }}
     # Cluster clients are redirected to the names of the pods.
     - "*.{{ $name }}-headless.{{ $namespace }}.svc"

@@ -6,13 +6,13 @@ metadata:
   {{- include "jackdaw.metadata" (dict "root" . "annotations" .Values.grpcRoute.annotations) | nindent 2 }}
 spec:
   parentRefs:
-    {{- toYaml .Values.grpcRoute.parentRefs | nindent 4 }}
+    {{- include "jackdaw.parentRefs" .Values.grpcRoute.parentRefs | nindent 4 }}
   {{- with .Values.grpcRoute.hostnames }}
   hostnames:
     {{- toYaml . | nindent 4 }}
   {{- end }}
   rules:
     - backendRefs:
-        - name: {{ include "jackdaw.fullname" . }}-grpc
-          port: {{ ternary 50051 .Values.grpcService.port .Values.grpcService.headless }}
+        {{- $port := ternary 50051 .Values.grpcService.port .Values.grpcService.headless }}
+        {{- include "jackdaw.backendRefs" (list (printf "%s-grpc" (include "jackdaw.fullname" .)) $port) | nindent 8 }}
 {{- end }}

@@ -6,15 +6,19 @@ metadata:
   {{- include "jackdaw.metadata" (dict "root" . "annotations" .Values.httpRoute.annotations) | nindent 2 }}
 spec:
   parentRefs:
-    {{- toYaml .Values.httpRoute.parentRefs | nindent 4 }}
+    {{- include "jackdaw.parentRefs" .Values.httpRoute.parentRefs | nindent 4 }}
   {{- with .Values.httpRoute.hostnames }}
   hostnames:
     {{- toYaml . | nindent 4 }}
   {{- end }}
-  {{- $backends := list (dict "name" (include "jackdaw.fullname" .) "port" .Values.service.port) }}
+  {{- $backends := include "jackdaw.backendRefs" (list (include "jackdaw.fullname" .) .Values.service.port) }}
   rules:
-    - backendRefs:
-        {{- toYaml $backends | nindent 8 }}
+    - matches:
+        - path:
+            type: PathPrefix
+            value: /
+      backendRefs:
+        {{- $backends | nindent 8 }}
       {{- with .Values.httpRoute.timeout }}
       timeouts:
         request: {{ . }}
@@ -24,7 +28,7 @@ spec:
             type: Exact
             value: /watch
       backendRefs:
-        {{- toYaml $backends | nindent 8 }}
+        {{- $backends | nindent 8 }}
       timeouts:
         request: 0s
       {{- end }}

@@ -4,6 +4,9 @@ release:
   namespace: caches
 templates:
   - templates/statefulset.yaml
+capabilities:
+  majorVersion: 1
+  minorVersion: 34
 tests:
   - it: has a grace period that is long enough by default
     asserts:
@@ -30,7 +33,7 @@ tests:
       stop.terminationGracePeriodSeconds: 44
     asserts:
       - failedTemplate:
-          errorMessage: "stop.terminationGracePeriodSeconds is 44, but shutdown needs 45: the sum of preStopSeconds, timeoutMs and 5 s"
+          errorMessage: "stop.terminationGracePeriodSeconds is 44, but shutdown needs 45: the sum of preStopSeconds, timeoutMs, 5 s, and before Kubernetes 1.34 minReadySeconds"
   - it: restarts a pod only after 90 s without a response
     asserts:
       - isSubset:
@@ -39,16 +42,25 @@ tests:
   - it: waits before SIGTERM if Kubernetes supports it
     capabilities:
       majorVersion: 1
-      minorVersion: 30
+      minorVersion: 34
     asserts:
       - equal:
           path: spec.template.spec.containers[0].lifecycle.preStop.sleep.seconds
           value: 5
-  - it: does not wait before SIGTERM on older versions of Kubernetes
+  - it: waits longer where Kubernetes ignores minReadySeconds
+    set: { minReadySeconds: 90 }
+    capabilities: { majorVersion: 1, minorVersion: 33 }
+    asserts:
+      - equal: { path: "spec.template.spec.containers[0].lifecycle.preStop.sleep.seconds", value: 95 }
+      - equal: { path: spec.template.spec.terminationGracePeriodSeconds, value: 255 }
+      - contains: { path: "spec.template.spec.containers[0].env", content: { name: JACKDAW_DRAIN_MS, value: "5000" } }
+  - it: drains longer instead on older versions of Kubernetes
     capabilities:
       majorVersion: 1
       minorVersion: 29
     asserts:
+      - contains: { path: "spec.template.spec.containers[0].env", content: { name: JACKDAW_DRAIN_MS, value: "10000" } }
+      - contains: { path: "spec.template.spec.containers[0].env", content: { name: JACKDAW_STOP_TIMEOUT_MS, value: "40000" } }
       - notExists:
           path: spec.template.spec.containers[0].lifecycle
   - it: does not wait before SIGTERM with preStopSeconds=0

@@ -45,9 +45,11 @@ tests:
             - jackdaw
             - jackdaw.caches
             - jackdaw.caches.svc
+            - jackdaw.caches.svc.cluster.local
             - jackdaw-grpc
             - jackdaw-grpc.caches
             - jackdaw-grpc.caches.svc
+            - jackdaw-grpc.caches.svc.cluster.local
             - "*.jackdaw-headless.caches.svc"
             - cache.example.com
   - it: tells proxies whether gRPC has TLS

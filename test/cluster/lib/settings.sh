@@ -1,7 +1,7 @@
 # The names, addresses and folders of the cluster, and helpers for its background processes.
 # shellcheck disable=SC2034 # The other files use the variables.
 
-KUBERNETES_VERSION=1.34.3
+KUBERNETES_VERSION=${LOCAL_KUBE_VERSION:-1.34.3}
 
 # Programs and images, which `down` keeps.
 CACHE=${LOCAL_KUBE_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/local-kube}
