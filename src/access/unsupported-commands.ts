@@ -22,6 +22,10 @@ const FEATURES: Readonly<Record<string, readonly string[]>> = {
   'hash field expiration': words(`
     hexpire hexpireat hexpiretime hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl
   `),
+  arrays: words(`
+    arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring
+    arscan arseek arset
+  `),
   modules: [
     ...words('vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim'),
     ...subcommands('module', 'help list load loadex unload'),
@@ -31,9 +35,9 @@ const FEATURES: Readonly<Record<string, readonly string[]>> = {
 const NAMES: ReadonlySet<string> = new Set([
   ...Object.values(FEATURES).flat(),
   ...words(`
-    @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk @vectorset
+    @array @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk @vectorset
     clusterscan digest failover hgetdel migrate msetex pfdebug pfselftest psync replconf restore-asking sflush
-    slaveof stralgo sync trimslots waitaof xackdel xcfgset xdelex
+    slaveof stralgo sync trimslots waitaof xackdel xcfgset xdelex xidmprecord xnack
   `),
   ...subcommands('client', 'import-source'),
   ...subcommands(

@@ -58,7 +58,8 @@ export async function processOptions(): Promise<ProcessOptions> {
     readLimit: readContainerLimit,
     storeBytesFor: (memoryLimitBytes) => defaultStoreBytes(options, { ...machine, memoryLimitBytes }),
   }
-  return { options, container, advice: configWarnings(options, machine, env), otlpProtocol: readOtlpProtocol(env) }
+  const advice = configWarnings(options, machine, env)
+  return { options, container, advice, otlpProtocol: readOtlpProtocol(env, (sentence) => advice.push(sentence)) }
 }
 
 /**

@@ -20,6 +20,8 @@ export interface ApiFailure {
   /** The HTTP status. 0 without a valid response. */
   readonly status: number
   readonly message: string
+  /** From the header `Retry-After`, which an overloaded server sends. */
+  readonly retryAfterMs?: number
 }
 
 export interface ApiPage {

@@ -437,5 +437,7 @@ function readPage(body: string): ApiPage | ApiFailure {
 function readRefusal(response: http.IncomingMessage, body: string): ApiFailure {
   const status = response.statusCode ?? 0
   const message = (parse(body) as { message?: unknown } | null)?.message
-  return { status, message: typeof message === 'string' ? message : (response.statusMessage ?? '') }
+  const retryAfterMs = 1000 * Number(response.headers['retry-after'])
+  const failure = { status, message: typeof message === 'string' ? message : (response.statusMessage ?? '') }
+  return retryAfterMs > 0 ? { ...failure, retryAfterMs } : failure
 }

@@ -200,12 +200,13 @@ export class ListWatch {
   }
 
   /**
-   * Schedules the next list or watch request, with exponential backoff and jitter. `failure` is
-   * `null` if the last watch ended normally.
+   * Schedules the next list or watch request, with exponential backoff and jitter, after the
+   * time that the server has asked for. `failure` is `null` if the last watch ended normally.
    */
   #retry(failure: ApiFailure | null): void {
-    const waitMs =
+    const backoffMs =
       Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** Math.min(this.#failures, 16)) * (0.5 + 0.5 * this.#random.next())
+    const waitMs = backoffMs + Math.min(MAX_BACKOFF_MS, failure?.retryAfterMs ?? 0)
     this.#failures++
     if (failure !== null) this.#failed(failure, waitMs)
     this.#timer = this.#clock.after(waitMs, () => {

@@ -148,8 +148,8 @@ export class FolderDisk implements Disk {
 
   space(done: DiskResult<Space>): void {
     this.#run(done, async () => {
-      const { bavail, bfree, blocks, bsize } = await statfs(this.path)
-      return { freeBytes: bavail * bsize, capacityBytes: (blocks - bfree + bavail) * bsize }
+      const { bavail, bfree, blocks, frsize } = await statfs(this.path)
+      return { freeBytes: bavail * frsize, capacityBytes: (blocks - bfree + bavail) * frsize }
     })
   }
 

@@ -490,6 +490,18 @@ for (const status of [429, 500]) {
   )
 }
 
+watched('a request is not repeated before the time in Retry-After', async (world, server) => {
+  const askedAtMs: number[] = []
+  server.intercept = ({ kind }, response) => {
+    if (kind !== 'pods' || askedAtMs.push(world.clock.now()) > 1) return false
+    refuse(response.setHeader('retry-after', '4'), 429, 'not now')
+    return true
+  }
+  server.endWatches('pods')
+  await world.until('the next request', () => askedAtMs.length === 2, 10)
+  assert.ok((askedAtMs[1] as number) - (askedAtMs[0] as number) >= 4000)
+})
+
 watched('the list is repeated every five minutes, after the old watch is closed', async (world, server) => {
   for (let round = 1; round <= 3; round++) {
     await world.toRelist()

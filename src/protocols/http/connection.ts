@@ -448,6 +448,8 @@ export class HttpConnection implements FlowConnection, ResponseSink, RefusableCl
     const { state } = this.#parser
     if (state === 'malformed') {
       this.#refuse(new CacheError('REQUEST_INVALID', this.#parser.problem))
+    } else if (state === 'url-too-long') {
+      this.#refuse(new CacheError('URL_TOO_LONG', 'the URL is too long'))
     } else if (state === 'head-too-long') {
       this.#refuse(new CacheError('REQUEST_INVALID', 'the request line and headers are too long'))
     } else if (this.#state === 'body') {

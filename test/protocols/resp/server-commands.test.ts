@@ -285,6 +285,7 @@ test('commands that only Redis has get an error that says so', async () => {
   const client = await (await start()).client()
   for (const [command, feature] of [
     ['geoadd', 'geo commands'],
+    ['arset', 'arrays'],
     ['FCALL', 'functions'],
     ['HEXPIRE', 'hash field expiration'],
     ['JSON.GET', 'modules'],

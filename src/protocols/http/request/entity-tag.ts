@@ -18,7 +18,8 @@ export interface EntityTags {
   readonly tags: ReadonlySet<string>
 }
 
-const ONE_TAG = /[ \t]*(?:W\/)?("[\x21\x23-\x7e\x80-\xff]*")[ \t]*(,|$)/y
+/** Empty elements of the list are skipped (RFC 9110, section 5.6.1.2). */
+const ONE_TAG = /[ \t,]*(?:W\/)?("[\x21\x23-\x7e\x80-\xff]*")[ \t]*(?:,[ \t,]*|$)/y
 const ENCODING_SUFFIX = /-(?:gzip|br|zstd)"$/
 
 export function formatEntityTag(version: Version): string {
@@ -33,8 +34,7 @@ export function parseEntityTags(header: string, text: string): EntityTags {
   const tags = new Set<string>()
   if (text.trim() === '*') return { any: true, tags }
   ONE_TAG.lastIndex = 0
-  let end = ','
-  while (end === ',') {
+  do {
     const match = ONE_TAG.exec(text)
     if (match === null)
       throw new CacheError(
@@ -46,8 +46,7 @@ export function parseEntityTags(header: string, text: string): EntityTags {
     // have appended the suffix. But the tag ends with a member name, and that name could itself end
     // in `-gzip`.
     tags.add(tag).add(tag.replace(ENCODING_SUFFIX, '"'))
-    end = match[2] as string
-  }
+  } while (ONE_TAG.lastIndex < text.length)
   return { any: false, tags }
 }
 

@@ -11,11 +11,11 @@ import { CacheError } from '../../../model/errors.ts'
  * Matches the scheme and host of an absolute target such as `http://host/path`, which proxies may
  * send (RFC 9112, section 3.2.2).
  */
-const SCHEME_AND_HOST = /^https?:\/\/[^/?]*/i
+const SCHEME_AND_HOST = /^https?:\/\/[^/?]*\/?/i
 
-/** Returns the path with the query, without scheme and host. */
+/** Returns the path with the query, without scheme and host. An empty path is `/`. */
 export function localTarget(url: string): string {
-  return url.startsWith('/') ? url : url.replace(SCHEME_AND_HOST, '')
+  return url.startsWith('/') ? url : url.replace(SCHEME_AND_HOST, '/')
 }
 
 /** Returns the path of a request target without the query, still percent-encoded. */

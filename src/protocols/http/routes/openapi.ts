@@ -31,7 +31,7 @@ Errors have the form \`{"error":{"code","message"}}\`, and \`{"error":"ERR ..."}
 /**
  * The errors that any route can return, because `RequestGuard` checks every request before routing.
  */
-const EVERY_ROUTE: readonly ErrorCode[] = ['REQUEST_INVALID']
+const EVERY_ROUTE: readonly ErrorCode[] = ['REQUEST_INVALID', 'URL_TOO_LONG']
 const EVERY_CHANGE: readonly ErrorCode[] = [...EVERY_ROUTE, 'FORBIDDEN', 'BODY_INVALID']
 
 /** The errors that any route with a permission can return. */

@@ -26,6 +26,7 @@ interface NodeParser {
 
 interface ParseError {
   readonly code: string
+  readonly bytesParsed: number
   /** The description of the error. llhttp has fixed texts, which quote no input. */
   readonly reason: string
 }
@@ -61,10 +62,10 @@ const NOT_HTTP = 'this is not a valid HTTP/1.1 request'
 const INVALID_URL = 'the URL is invalid: percent-encode all characters other than printable ASCII, as UTF-8'
 
 /**
- * The progress of the current request. After `complete`, the caller must call `next()`. The two
+ * The progress of the current request. After `complete`, the caller must call `next()`. The three
  * error states are final.
  */
-export type ParserState = 'head' | 'body' | 'complete' | 'malformed' | 'head-too-long'
+export type ParserState = 'head' | 'body' | 'complete' | 'malformed' | 'url-too-long' | 'head-too-long'
 
 export class RequestParser {
   /** The head of the current request. The object is overwritten when the next head is complete. */
@@ -81,6 +82,7 @@ export class RequestParser {
   missingBytes = 0
   readonly #parser = new HTTPParser()
   readonly #maxHeadBytes: number
+  #isInFirstLine = true
   readonly #onBody: (bytes: Buffer) => void
   /**
    * The header fields and the request target that llhttp has delivered before the end of the
@@ -121,18 +123,26 @@ export class RequestParser {
     }
     const parsed = this.#parser.execute(piece)
     if (parsed !== piece.length) {
-      this.state = typeof parsed === 'object' && parsed.code === 'HPE_HEADER_OVERFLOW' ? 'head-too-long' : 'malformed'
-      if (typeof parsed === 'object') this.problem = problemOf(parsed)
+      this.state = 'malformed'
+      if (typeof parsed === 'object') this.#fail(parsed, piece)
     } else if (this.#earlyFields.length > MAX_FIELDS || this.request.fields.length > MAX_FIELDS) {
       this.state = 'head-too-long'
-    }
+    } else if (this.state === 'head') this.#isInFirstLine &&= this.requestBytes === 0 || !piece.includes(LF)
     return end
+  }
+
+  #fail(error: ParseError, piece: Buffer): void {
+    this.problem = problemOf(error)
+    if (error.code !== 'HPE_HEADER_OVERFLOW') return
+    const isUrl = this.#isInFirstLine && !piece.subarray(0, error.bytesParsed).includes(LF)
+    this.state = isUrl ? 'url-too-long' : 'head-too-long'
   }
 
   /** Continues with the next request. The state must be `complete`. */
   next(): void {
     this.state = 'head'
     this.requestBytes = 0
+    this.#isInFirstLine = true
     // After an `Upgrade` request, Node's parser no longer reports errors, so it is initialized
     // again.
     if (this.#isUpgrade) this.#initialize()

@@ -269,7 +269,7 @@ test('conditional reads return 304 or 412', async ({ port, cache }) => {
       if (status === 304) assert.is(answer.text, '')
     }
   }
-  for (const wrong of ['x', '"a', 'a"', '"a" "b"', '"a",', ',', '', 'W/*', '*, "a"', 'w/"a"']) {
+  for (const wrong of ['x', '"a', 'a"', '"a" "b"', ',', '', 'W/*', '*, "a"', 'w/"a"']) {
     assert.is(code(await call(port, '/v1/k', { headers: { 'if-match': wrong } })), '400 request_invalid', wrong)
   }
   assert.is((await call(port, '/v1/none', { headers: { 'if-match': '*' } })).status, 404)

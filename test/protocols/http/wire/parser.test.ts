@@ -100,6 +100,12 @@ test('the limit applies to each head by itself', () => {
   assert.equal(parseParts([...head(MAX_HEAD_BYTES)]), ['head-too-long'])
 })
 
+test('a URL over the limit is told from headers over the limit', () => {
+  const request = `GET /${'x'.repeat(MAX_HEAD_BYTES)} HTTP/1.1\r\nX: x\r\n\r\n`
+  assert.equal(parseParts([request]), ['url-too-long'])
+  assert.equal(parseParts([...`${GET}\r\n${request}`]).at(-1), 'url-too-long')
+})
+
 test('a head has at most 1000 headers, however short they are', () => {
   const head = (headers: number): string => `GET / HTTP/1.1\r\n${'a:\r\n'.repeat(headers)}\r\n`
   assert.is(parseParts([head(1000).repeat(2)]).length, 2)
