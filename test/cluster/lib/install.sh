@@ -25,7 +25,7 @@ install_conda() {
   [ -f "$stamp" ] && return
   command -v micromamba >/dev/null || die "micromamba is needed to install Kubernetes"
   say "installing Kubernetes $KUBERNETES_VERSION"
-  rm -rf "$CACHE/conda"
+  rm -rf "$CACHE/conda" "$BIN"/.conda-*
   micromamba create -y -q -p "$CACHE/conda" -c conda-forge "${CONDA_PACKAGES[@]}" >/dev/null
   for program in "${CONDA_PROGRAMS[@]}"; do ln -sf "$CACHE/conda/bin/$program" "$BIN/$program"; done
   touch "$stamp"
