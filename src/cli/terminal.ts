@@ -37,6 +37,11 @@ export class Terminal {
     return this.#stderr.isTTY === true
   }
 
+  /** Whether stdout is a terminal. */
+  get showsResults(): boolean {
+    return this.#stdout.isTTY === true
+  }
+
   /** Whether the user can answer questions. */
   get interactive(): boolean {
     return this.watched && process.stdin.isTTY === true
@@ -78,7 +83,7 @@ export class Terminal {
    * (backpressure).
    */
   async write(bytes: string | Uint8Array): Promise<void> {
-    const shown = this.#stdout.isTTY ? harmless(Buffer.from(bytes).toString()) : bytes
+    const shown = this.showsResults ? harmless(Buffer.from(bytes).toString()) : bytes
     if (!this.#stdout.write(shown)) await once(this.#stdout, 'drain')
   }
 

@@ -1,26 +1,24 @@
 /**
- * Backup files. The extension of a file selects its compression: `.zst` or `.gz`. Reading
- * recognises both by their first bytes. In a folder, each backup is a file whose name has its time.
+ * Backup files, and folders of them. In a folder, each backup is a file whose name has its time.
  *
  * A cache that has lost its entries needs its last backup most. So an export without entries never
  * takes the place of one with entries.
  */
 import { createReadStream, createWriteStream } from 'node:fs'
-import { readdir, rename, rm, stat } from 'node:fs/promises'
-import { join } from 'node:path'
-import { type Duplex, Readable } from 'node:stream'
+import { open, readdir, rename, rm, stat } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { createGunzip, createGzip, createZstdCompress, createZstdDecompress } from 'node:zlib'
 import { UsageError } from '../exit-code.ts'
-import { writeDumpMark } from './dump-line.ts'
+import { compressorsFor, decompressed, peek } from './compression.ts'
+import { readEntries } from './dump-entries.ts'
 
 const NAME = /^jackdaw-\d{8}T\d{6}Z\.jsonl\.zst$/
 const PARTIAL = '.partial'
 /** An export contains all cached values, so only the file's owner may read it. */
 const FILE_MODE = 0o600
-const GZIP = Buffer.of(0x1f, 0x8b)
-const ZSTD = Buffer.of(0x28, 0xb5, 0x2f, 0xfd)
-const EMPTY_EXPORT = Buffer.from(writeDumpMark({ export: 'begin' }) + writeDumpMark({ export: 'end', entries: 0 }))
+/** An export without entries is shorter than this, in every format. */
+const EMPTY_EXPORT_BYTES = 256
 
 export async function isFolder(path: string): Promise<boolean> {
   return (await stat(path).catch(() => null))?.isDirectory() === true
@@ -32,14 +30,13 @@ export async function isFolder(path: string): Promise<boolean> {
  */
 export async function writeWhole(path: string, lines: AsyncIterable<string>, previous: string = path): Promise<void> {
   const partial = path + PARTIAL
-  const compressor = path.endsWith('.zst') ? [createZstdCompress()] : path.endsWith('.gz') ? [createGzip()] : []
   try {
     // Remove a temporary file from an earlier run first. Opening an existing file would keep its
     // permissions, and would follow a symbolic link.
     await rm(partial, { force: true })
     const file = createWriteStream(partial, { flags: 'wx', mode: FILE_MODE, flush: true })
     // Buffer only one page of the export at a time, because a page may have many megabytes.
-    await pipeline([Readable.from(lines, { highWaterMark: 1 }), ...compressor, file])
+    await pipeline([Readable.from(lines, { highWaterMark: 1 }), ...compressorsFor(path), file])
     const hasPrevious = ((await stat(previous).catch(() => null))?.size ?? 0) > 0
     if (hasPrevious && (await isEmptyExport(partial)) && !(await isEmptyExport(previous)))
       throw new UsageError(`there are no entries, so nothing was written: ${previous} remains the latest backup`)
@@ -48,6 +45,12 @@ export async function writeWhole(path: string, lines: AsyncIterable<string>, pre
     await rm(partial, { force: true })
     throw error
   }
+  // Otherwise a power cut could undo the rename, but not the deletion of older backups.
+  await using folder = await open(dirname(path))
+  await folder.sync().catch((error: NodeJS.ErrnoException) => {
+    // Some network file systems cannot sync a folder.
+    if (error.code !== 'EINVAL' && error.code !== 'ENOTSUP') throw error
+  })
 }
 
 /**
@@ -62,7 +65,7 @@ export async function writeToFolder(
 ): Promise<void> {
   const time = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, '')
   const name = `jackdaw-${time}.jsonl.zst`
-  await writeWhole(join(folder, name), lines, await lastBackupIn(folder))
+  await writeWhole(join(folder, name), lines, (await lastBackupIn(folder)).path)
   const names = await readdir(folder)
   // Also delete the partial files that earlier exports have left behind when they were killed.
   const interrupted = names.filter(
@@ -82,71 +85,33 @@ function exportsIn(names: readonly string[]): string[] {
 /** Whether the file is an intact export without entries. */
 async function isEmptyExport(path: string): Promise<boolean> {
   const file = createReadStream(path)
-  const start = await peek(decompressed(file), EMPTY_EXPORT.length + 1).catch(() => null)
-  file.destroy()
-  return start?.first.equals(EMPTY_EXPORT) === true
-}
-
-/** Returns the path of the newest backup. */
-async function lastBackupIn(folder: string): Promise<string | undefined> {
-  const [name] = exportsIn(await readdir(folder))
-  return name && join(folder, name)
-}
-
-/** Opens a backup file. If `path` is a folder, opens its newest backup. */
-export async function openFile(
-  path: string,
-): Promise<{ readonly file: Readable & { readonly bytesRead: number }; readonly bytes: number }> {
-  const name = (await isFolder(path)) ? await lastBackupIn(path) : path
-  if (name === undefined) throw new UsageError(`the folder ${path} has no backup`)
-  const { size } = await stat(name)
-  return { file: createReadStream(name, { highWaterMark: 1024 * 1024 }), bytes: size }
-}
-
-/**
- * Yields the input, decompressed if it is gzip or zstd. Throws `UsageError` if the compressed data
- * are damaged.
- */
-export async function* decompressed(input: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
-  const { first, chunks } = await peek(input, ZSTD.length)
-  const startsWith = (magic: Buffer): boolean => first.subarray(0, magic.length).equals(magic)
-  if (startsWith(GZIP)) yield* through(chunks, createGunzip())
-  else if (startsWith(ZSTD)) yield* through(chunks, createZstdDecompress())
-  else yield* chunks
-}
-
-/**
- * Returns at least the first `bytes` bytes of the input as `first`, or the whole input if it is
- * shorter. These bytes are not consumed: `chunks` still yields the whole input.
- */
-export async function peek(
-  input: AsyncIterable<Buffer>,
-  bytes: number,
-): Promise<{ readonly first: Buffer; readonly chunks: AsyncIterable<Buffer> }> {
-  const iterator = input[Symbol.asyncIterator]()
-  let first = Buffer.alloc(0)
-  while (first.length < bytes) {
-    const { value, done } = await iterator.next()
-    if (done === true) break
-    first = Buffer.concat([first, value])
-  }
-  const all = async function* (): AsyncGenerator<Buffer, void, undefined> {
-    yield first
-    yield* { [Symbol.asyncIterator]: () => iterator }
-  }
-  return { first, chunks: all() }
-}
-
-async function* through(chunks: AsyncIterable<Buffer>, decompressor: Duplex): AsyncGenerator<Buffer, void, undefined> {
-  const done = pipeline(Readable.from(chunks), decompressor)
-  // Ignore a rejection of the pipeline here, because reading from the decompressor below throws the
-  // same error.
-  done.catch(() => {})
   try {
-    yield* decompressor
-  } catch (error) {
-    if (error instanceof Error && 'errno' in error && !('syscall' in error))
-      throw new UsageError(`the file is corrupt or truncated: ${error.message}`)
-    throw error
+    const { first, chunks } = await peek(decompressed(file), EMPTY_EXPORT_BYTES)
+    return first.length < EMPTY_EXPORT_BYTES && (await readEntries(chunks, () => {}).next()).done === true
+  } catch {
+    return false
+  } finally {
+    file.destroy()
   }
+}
+
+/**
+ * Returns the path of the newest backup that is not empty, and the number of empty ones after it.
+ * Version 0.3.0 wrote empty backups after good ones.
+ */
+async function lastBackupIn(folder: string): Promise<{ readonly path?: string; readonly empty: number }> {
+  const paths = exportsIn(await readdir(folder)).map((name) => join(folder, name))
+  for (const [empty, path] of paths.entries()) if (!(await isEmptyExport(path))) return { path, empty }
+  return { empty: paths.length }
+}
+
+/**
+ * Returns the file to restore from a folder: its newest backup that is not empty. Calls `say` if
+ * there are newer ones. Throws `UsageError` if there is none.
+ */
+export async function backupToRestore(folder: string, say: (line: string) => void): Promise<string> {
+  const { path, empty } = await lastBackupIn(folder)
+  if (path === undefined) throw new UsageError(`the folder ${folder} has no backup${empty > 0 ? ' with entries' : ''}`)
+  if (empty > 0) say(`restoring ${path}, because the newer backups have no entries`)
+  return path
 }

@@ -8,9 +8,9 @@
  * Without `kind`, the value is a string. An entry of another database than 0 has `"database"`. A
  * string or a JSON value can have an array of `"tags"`.
  *
- * The first line is `{"export": "begin"}`, and the last one `{"export": "end", "entries": ...}`. A
- * file with the begin line but without the end line is from an interrupted export. Files of other
- * programs may omit both lines.
+ * The first line is `{"export": "begin", "checksum": "crc32"}`, and the last one `{"export": "end",
+ * "entries": ..., "crc32": ...}`, with the CRC-32 of all lines before it. Exports up to 0.7.0 have
+ * no checksum, and their readers ignore it. Files of other programs may omit both lines.
  */
 import { isUtf8 } from 'node:buffer'
 import { StringDecoder } from 'node:string_decoder'
@@ -29,8 +29,13 @@ export interface DumpEntry {
   readonly tags?: readonly Buffer[]
 }
 
-/** The first line of an export, or its last line with the number of entries. */
-export type DumpMark = { readonly export: 'begin' } | { readonly export: 'end'; readonly entries: number }
+/**
+ * The first line of an export, or its last line with the number of entries. The first line
+ * announces the checksum, so that damage to the last line cannot turn the check off.
+ */
+export type DumpMark =
+  | { readonly export: 'begin'; readonly checksum?: unknown }
+  | { readonly export: 'end'; readonly entries: number; readonly crc32?: unknown }
 
 const KINDS = ['string', 'json', 'dump'] as const
 const FIELDS = new Set(['key', 'value', 'kind', 'expiresAtMs', 'database', 'tags'])
@@ -106,8 +111,8 @@ export function readDumpLine(line: string): DumpEntry | DumpMark | string {
     export: mark,
     entries,
   } = parsed as Readonly<Record<string, unknown>>
-  if (mark === 'begin') return { export: mark }
-  if (mark === 'end' && isCount(entries)) return { export: mark, entries }
+  if (mark === 'begin') return { ...parsed, export: mark }
+  if (mark === 'end' && isCount(entries)) return { ...parsed, export: mark, entries }
   const unknown = Object.keys(parsed).find((field) => !FIELDS.has(field))
   if (unknown !== undefined) return `unknown field "${unknown}"`
   const [keyBytes, valueBytes] = [fromJsonBytes(key), fromJsonBytes(value)]

@@ -63,7 +63,8 @@ test('a collection larger than an argument is stored in parts, and a key over th
     }
     await from.client().expire('hash', 10_000_000)
     const lines = await from.lines()
-    const [stored, losses] = await to.load(lines.replace('"key":"set"', `"key":"${'k'.repeat(2000)}"`))
+    const entries = lines.split('\n').slice(1, -2).join('\n')
+    const [stored, losses] = await to.load(entries.replace('"key":"set"', `"key":"${'k'.repeat(2000)}"`))
     assert.is(stored, 3)
     assert.match(losses.join('\n'), /^k+: not stored: OVERLIMIT .*over the limit.*$/)
     assert.equal(await to.load(lines), [4, []])

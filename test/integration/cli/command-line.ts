@@ -21,6 +21,8 @@ export interface Invocation {
   readonly env?: Readonly<Record<string, string>>
   /** Closes stdout after this many bytes, as `head` does. */
   readonly readBytes?: number
+  /** A file descriptor for stdin instead of `input`. */
+  readonly stdin?: number
   /** A file descriptor for stdout instead of a pipe. */
   readonly stdout?: number
   /** Closes stderr before the command starts. */
@@ -29,12 +31,12 @@ export interface Invocation {
 
 export async function jackdaw(
   args: readonly string[],
-  { input = '', addresses, env = {}, readBytes, stdout, deaf = false }: Invocation = {},
+  { input = '', addresses, env = {}, readBytes, stdin, stdout, deaf = false }: Invocation = {},
 ): Promise<Ended> {
   const { JACKDAW_ADDRESSES: _, ...inherited } = process.env
   const child = spawn(process.execPath, [MAIN, ...args], {
     env: { ...inherited, ...env, ...(addresses === undefined ? {} : { JACKDAW_ADDRESSES: addresses }) },
-    stdio: ['pipe', stdout ?? 'pipe', 'pipe'],
+    stdio: [stdin ?? 'pipe', stdout ?? 'pipe', 'pipe'],
     timeout: PATIENCE_MS,
   })
   const chunks: Buffer[] = []

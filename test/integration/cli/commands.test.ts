@@ -5,6 +5,7 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { crc32 } from 'node:zlib'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { deadAddress, type Entries, memory, type Script, ScriptedServer } from '../../client/scripted-server.ts'
@@ -348,8 +349,9 @@ test('export and import work with a Redis server, which has no JSON type', () =>
   return scene(
     async ({ cli }) => {
       entries.set('k', { value: Buffer.from('v'), ttlMs: null })
-      const lines = ['{"export":"begin"}', '{"key":"k","value":"v"}', '{"export":"end","entries":1}', '']
-      assert.equal(outcome(await cli('export')), [0, lines.join('\n'), '1 exported\n'])
+      const lines = '{"export":"begin","checksum":"crc32"}\n{"key":"k","value":"v"}\n'
+      const end = `{"export":"end","entries":1,"crc32":${crc32(lines)}}\n`
+      assert.equal(outcome(await cli('export')), [0, lines + end, '1 exported\n'])
       const input = '{"key":"n","value":"1","kind":"json"}\n{"key":"s","value":"x"}\n'
       const told = '2 imported, 1 of them as strings instead of JSON: the server has no JSON type\n'
       assert.equal(outcome(await cli('import', { input })), [0, '', told])
@@ -379,8 +381,10 @@ test('a malformed line ends the import with its number and the number of stored 
     const lines = Array.from({ length: 300 }, (_, i) => `{"key":"k${i}","value":"v"}`)
     lines.splice(299, 0, '{"key":"half')
     await writeFile(file, lines.join('\n'))
-    const ended = await cli(`import ${file}`)
-    assert.equal(outcome(ended), [2, '', '299 imported\nERROR: line 300: not JSON\n'])
+    const untouched = '0 imported\nERROR: line 300: not JSON. Nothing was stored\n'
+    assert.equal([outcome(await cli(`import ${file}`)), entries.size], [[2, '', untouched], 0])
+    const told = '299 imported\nERROR: line 300: not JSON. The imported entries may be incomplete or wrong\n'
+    assert.equal(outcome(await cli('import', { input: lines.join('\n') })), [2, '', told])
     assert.is(entries.size, 299)
   }))
 

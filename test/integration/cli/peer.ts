@@ -103,7 +103,6 @@ export class Peer {
       counts,
       nowMs: () => nowMs,
       onLoss,
-      onBatch: () => {},
     })
     return [counts.imported, losses.sort()]
   }

@@ -39,4 +39,15 @@ test('keys and values cannot control a terminal, and reach a pipe unchanged', as
   }
 })
 
+test('a backup to a terminal is refused, because it could not be restored', async () => {
+  const member = await startLoneMember()
+  try {
+    await call(member.ports.http, '/set', { body: '{"k":"v"}' })
+    const shown = onTerminal(['backup', '-a', `127.0.0.1:${member.ports.resp}`])
+    assert.match(shown, /^ERROR: stdout is a terminal: .* without -t\n$/)
+  } finally {
+    await kill(member)
+  }
+})
+
 test.run()
