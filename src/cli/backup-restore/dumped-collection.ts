@@ -22,6 +22,7 @@ import {
 import { readLength, readString } from '../../rdb/strings.ts'
 import { isTooLarge } from '../foreign-server.ts'
 import type { DumpEntry } from './dump-line.ts'
+import { FOOTER_BYTES } from './rdb-types.ts'
 
 /** The command arguments that add one item, such as a field and its value. */
 type Words = readonly (Buffer | string)[]
@@ -40,8 +41,6 @@ interface StreamEnd extends StreamCounters {
   readonly groups: readonly WholeGroup[]
 }
 
-/** A dump ends with its RDB version (2 bytes) and a checksum. */
-const FOOTER_BYTES = 10
 const CHECKSUM_BYTES = 8
 const PLAIN_NODE = 1
 /**
@@ -133,8 +132,8 @@ const redisExpiringField: ReadItems = (reader) => {
 }
 
 /**
- * For each value type of `rdb.h` in Redis: the command that adds items, and the reader of the
- * items.
+ * For each type of `rdb-types.ts` that Jackdaw has, except streams: the command that adds items,
+ * and the reader of the items.
  */
 const TYPES: Readonly<Record<number, readonly [string, ReadItems]>> = {
   1: ['RPUSH', counted(plain)],
@@ -155,10 +154,6 @@ const TYPES: Readonly<Record<number, readonly [string, ReadItems]>> = {
   22: ['HSET', counted(valkeyExpiringField)],
   24: ['HSET', afterExpiry(counted(redisExpiringField))],
   25: ['HSET', afterExpiry(compact(readListpack, 3, (words) => (`${words[2]}` === '0' ? words.slice(0, 2) : null)))],
-}
-
-export function isCollection(dumped: Buffer): boolean {
-  return (dumped[0] ?? -1) in TYPES
 }
 
 /**

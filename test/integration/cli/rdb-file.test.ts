@@ -4,7 +4,6 @@ import * as assert from 'uvu/assert'
 import type { Command } from '../../../packages/client/src/index.ts'
 import { readEntries } from '../../../src/cli/backup-restore/dump-entries.ts'
 import type { DumpEntry } from '../../../src/cli/backup-restore/dump-line.ts'
-import { typeNameOf } from '../../../src/cli/backup-restore/rdb-file.ts'
 import { UsageError } from '../../../src/cli/exit-code.ts'
 import { crc64 } from '../../../src/rdb/crc64.ts'
 import { missing, skipIf } from '../../support/skip.ts'
@@ -111,7 +110,7 @@ function fileOf(magic: string, value: string): Buffer {
 test('a compressed string that declares a terabyte is damaged, and no memory is allocated for it', async () => {
   assert.is(
     await read(fileOf('REDIS0011', '00c302810000010000000000' + '0041')),
-    'the RDB file is damaged: LZF data are too short',
+    'the RDB file is damaged: it has a value of more than 512 MiB',
   )
 })
 
@@ -145,14 +144,54 @@ test('streams of Redis 8.8 are stored, with IDs of producers and with a consumer
   }
 })
 
-test('types that Jackdaw does not have are skipped and named', async () => {
-  const module = fileOf('REDIS0011', '07810102030405060708020505017804000000000000000000')
-  const [entry, ...others] = (await read(module)) as DumpEntry[]
-  assert.equal([entry?.key.toString(), others], ['k', []])
-  assert.is(typeNameOf(entry?.value as Buffer), 'a module value')
-  assert.match(
-    String(await read(fileOf('REDIS0099', '63'))),
-    'the RDB file has version 99 and a section of unknown type 99',
+/** A file with the parts in hexadecimal digits, between the strings `a` and `z`. */
+function fileAround(magic: string, parts: string): Buffer {
+  const bytes = Buffer.concat([Buffer.from(magic), Buffer.from(`0001610131${parts}00017a0131ff`, 'hex')])
+  return Buffer.concat([bytes, crc64(bytes)])
+}
+
+/** Redis 8.8 wrote this array, with all types of elements, a cursor and an index of 64 bits. */
+const ARRAY =
+  '1c016b0501000003017801010c000000000000000202000000000000f83f03001461206c6f6e67657220737472696e67206865726581' +
+  '000000012a05f2000303666172'
+const TEMPLATE = 'f2070201660167'
+const EXPIRED = 'fc0100000000000000'
+const lacks = (type: string): string => `k: not stored, because it is ${type}`
+
+for (const [what, magic, parts, stored, loss] of [
+  ['a module value', 'REDIS0011', '07016b810102030405060708020505017804000000000000000000', 2, lacks('a module value')],
+  ['an array', 'REDIS0014', ARRAY, 2, lacks('an array')],
+  ['key metadata', 'REDIS0013', 'f3016e616d6502070000016b0131', 3, 'k: the metadata of modules is not imported'],
+  ['a hash with a template', 'REDIS0015', `${TEMPLATE}${EXPIRED}20016b0701310132`, 2, lacks('a hash with a template')],
+  ['a listpack with a template', 'REDIS0015', `${TEMPLATE}1e016b03616263`, 2, lacks('a hash with a template')],
+  ['a path hash', 'VALKEY081', '17016b0101700101660176', 2, lacks('a path hash')],
+  ['the type 24 of Valkey', 'VALKEY082', '18016b01016dffffffffffffffff', 2, lacks('a set with expiring members')],
+  ['a migration of slots', 'VALKEY080', 'f3036a6f620100407f', 2, 'slots were moving to this server'],
+  ['the mark of an append-only file', 'REDIS0014', 'fa08616f662d62617365c001', 2, 'base of an append-only file'],
+] as const) {
+  test(`an import reports ${what} as a loss, and goes on`, async () => {
+    const peer = await Peer.jackdaw()
+    try {
+      const [count, losses] = await peer.load(fileAround(magic, parts))
+      assert.equal([count, losses.length, await peer.client().command(['EXISTS', 'a', 'z'])], [stored, 1, 2])
+      assert.match(losses.join(), loss)
+    } finally {
+      await peer.close()
+    }
+  })
+}
+
+test('a type that the server of this magic does not write is unknown', async () => {
+  assert.match(String(await read(fileOf('REDIS0099', '63'))), 'has version 99 and a section of unknown type 99')
+  assert.match(String(await read(fileAround('VALKEY080', ARRAY))), 'a section of unknown type 28')
+  assert.match(String(await read(fileAround('REDIS0015', '20016b07'))), 'a hash has an unknown template')
+})
+
+test('the commands after the base of an old append-only file are no damage', async () => {
+  const base = fileAround('REDIS0009', `fa0c${Buffer.from('aof-preamble').toString('hex')}c001`)
+  assert.equal(
+    await read(Buffer.concat([base, Buffer.from('*1\r\n$5\r\nMULTI\r\n')])),
+    await read(fileAround('REDIS0009', '')),
   )
 })
 
