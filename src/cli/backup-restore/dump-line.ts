@@ -11,6 +11,9 @@
  * The first line is `{"export": "begin", "checksum": "crc32"}`, and the last one `{"export": "end",
  * "entries": ..., "crc32": ...}`, with the CRC-32 of all lines before it. Exports up to 0.7.0 have
  * no checksum, and their readers ignore it. Files of other programs may omit both lines.
+ *
+ * The first exports have `ttlMs` instead of `expiresAtMs`: the remaining time, which counts from
+ * the import. Their `"kind": "hyperloglog"` is a string.
  */
 import { isUtf8 } from 'node:buffer'
 import { StringDecoder } from 'node:string_decoder'
@@ -38,7 +41,7 @@ export type DumpMark =
   | { readonly export: 'end'; readonly entries: number; readonly crc32?: unknown }
 
 const KINDS = ['string', 'json', 'dump'] as const
-const FIELDS = new Set(['key', 'value', 'kind', 'expiresAtMs', 'database', 'tags'])
+const FIELDS = new Set(['key', 'value', 'kind', 'expiresAtMs', 'ttlMs', 'database', 'tags'])
 const PIECE_BYTES = 256 * 1024
 
 /**
@@ -104,8 +107,9 @@ export function readDumpLine(line: string): DumpEntry | DumpMark | string {
   const {
     key,
     value,
-    kind = 'string',
-    expiresAtMs = null,
+    kind: named = 'string',
+    ttlMs = null,
+    expiresAtMs = isCount(ttlMs) ? expiryOf(Date.now() + ttlMs) : null,
     database = 0,
     tags,
     export: mark,
@@ -118,7 +122,9 @@ export function readDumpLine(line: string): DumpEntry | DumpMark | string {
   const [keyBytes, valueBytes] = [fromJsonBytes(key), fromJsonBytes(value)]
   if (keyBytes === null) return '"key" must be a string, or {"$base64": ...}'
   if (valueBytes === null) return '"value" must be a string, or {"$base64": ...}'
+  const kind = named === 'hyperloglog' ? 'string' : named
   if (!KINDS.includes(kind as DumpKind)) return '"kind" must be "string", "json" or "dump"'
+  if (ttlMs !== null && !isCount(ttlMs)) return '"ttlMs" must be a whole number from 0'
   if (expiresAtMs !== null && !(isCount(expiresAtMs) && expiresAtMs >= 1))
     return '"expiresAtMs" must be a whole number from 1'
   if (!isCount(database)) return '"database" must be a whole number from 0'

@@ -1,6 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
+  type DumpEntry,
   readDumpLine,
   writeDumpLine,
   writeDumpLines,
@@ -40,6 +41,15 @@ test('text is readable, and entries without expiry have no time', () => {
   })
 })
 
+test('the remaining time of the first exports counts from now, and their HyperLogLogs are strings', () => {
+  const beforeMs = Date.now()
+  const { kind, expiresAtMs } = readDumpLine(
+    '{"key":"k","value":"HYLL","kind":"hyperloglog","ttlMs":5000}',
+  ) as DumpEntry
+  assert.is(kind, 'string')
+  assert.ok(expiresAtMs !== null && expiresAtMs >= beforeMs + 5000 && expiresAtMs <= Date.now() + 5000)
+})
+
 test('the first and the last line are no entries', () => {
   for (const mark of [{ export: 'begin' }, { export: 'end', entries: 0 }] as const)
     assert.equal(readDumpLine(writeDumpMark(mark)), mark)
@@ -61,6 +71,7 @@ test('the error for a malformed line does not contain the line', () => {
     ['{"key":"k","value":"\\ud800"}', '"value" must be'],
     ['{"key":"k","value":"secret","expiresAtMs":0}', '"expiresAtMs" must be'],
     ['{"key":"k","value":"secret","expiresAtMs":"5"}', '"expiresAtMs" must be'],
+    ['{"key":"k","value":"secret","ttlMs":"5"}', '"ttlMs" must be'],
     ['{"key":"k","value":"secret","kind":"number"}', '"kind" must be'],
     ['{"key":"k","value":"secret","ttl":5}', 'unknown field "ttl"'],
   ] as const) {
