@@ -328,9 +328,9 @@ test('while the same keys are overwritten, the files have at most three times th
   assert.ok(most < 3 * keys * value.length * 1.01, `${most} bytes`)
 })
 
-for (const [format, release] of [
-  [5, 'an earlier'],
-  [9, 'a later'],
+for (const [format, release, advice] of [
+  [7, 'an earlier', 'convert the directory to a backup with `npm run migrate`'],
+  [9, 'a later', 'start that release again, and move the entries with backup and restore'],
 ] as const) {
   test(`files of ${release} format are refused with advice, and stay as they are`, async () => {
     const clock = new FakeClock()
@@ -342,7 +342,7 @@ for (const [format, release] of [
     assert.is(
       refusal,
       `snapshot-1 was written by ${release} release of Jackdaw (format ${format}, not 8): ` +
-        'start that release again, and move the entries with backup and restore (docs/guides/upgrade.md)',
+        `${advice} (docs/guides/upgrade.md)`,
     )
     assert.equal([[...other.files.keys()], other.usedBytes], [[...disk.files.keys()], disk.usedBytes])
   })
