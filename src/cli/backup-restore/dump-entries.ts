@@ -12,6 +12,8 @@ import { isRdb, RDB_MAGIC_BYTES, readRdb } from './rdb-file.ts'
  * characters for each byte.
  */
 const MAX_LINE_BYTES = 300 * 1024 * 1024
+/** An append-only file without a base begins with a command, in the Redis protocol. */
+const COMMANDS = /^\*\d+\r\n\$/
 
 /**
  * Yields the entries of the input. At a malformed line, a missing end mark or a wrong checksum,
@@ -23,6 +25,8 @@ export async function* readEntries(
   onLoss: OnLoss,
 ): AsyncGenerator<DumpEntry, void, undefined> {
   const { first, chunks } = await peek(decompressed(input), RDB_MAGIC_BYTES)
+  if (COMMANDS.test(first.toString('latin1', 0, RDB_MAGIC_BYTES)))
+    throw new UsageError('this is an append-only file of Redis: run SAVE on the server, and import its dump.rdb')
   if (isRdb(first)) yield* readRdb(chunks, onLoss)
   else yield* readExport(chunks)
 }
