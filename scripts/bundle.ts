@@ -1,8 +1,9 @@
 /**
  * `npm run bundle`: bundles the server as `dist/main.js` and the command line as
  * `dist/jackdaw-cli.js`, and copies the files that the server reads at the start (see
- * src/lib/asset-path.ts). So the image needs no `node_modules`. The bundles are not minified, so
- * that stack traces are readable without a source map, which would need memory.
+ * src/lib/asset-path.ts). So the image and the npm package need no `node_modules`, and all packages
+ * are development dependencies. The bundles are not minified, so that stack traces are readable
+ * without a source map, which would need memory.
  */
 import { chmodSync, cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -46,7 +47,7 @@ const { warnings, metafile } = await build({
   banner: { js: `${REQUIRE} ${PACKAGE_FOLDER}` },
   define: { __dirname: 'packageFolder' },
   plugins: [tracingBeside],
-  logLevel: 'info',
+  logLevel: 'warning',
 })
 // V8 keeps the source in memory, with two bytes for each character if a single one is not ASCII.
 // esbuild escapes such characters only outside comments and regular expressions.

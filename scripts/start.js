@@ -1,5 +1,5 @@
 /**
- * `npm start` and the members of `npm run cluster`: the server with Node's compile cache. This file
+ * `npm start`: the server with Node's compile cache. This file
  * is JavaScript, so that a start with a full cache does not load Node's TypeScript parser.
  */
 import './require-node.js'

@@ -25,6 +25,9 @@ import { startLines } from './server/banner.ts'
 import { Server } from './server/server.ts'
 import { whenAskedToStop } from './server/signals.ts'
 
+/** One Ctrl-C can arrive twice: from the terminal, and from a wrapper such as `npx`. */
+const SAME_SIGNAL_MS = 500
+
 if (process.argv.includes('--help') || process.argv.includes('-h')) {
   console.log(process.argv.includes('--help') ? helpText() : shortHelpText())
   process.exit(0)
@@ -76,14 +79,18 @@ async function run({ options, container, advice, otlpProtocol }: ProcessOptions)
     )
   }
   // A stop can also begin without a signal, and the first signal must not cut that one short.
-  let signals = 0
+  let firstSignalMs: number | null = null
   whenAskedToStop(() => {
-    if (++signals > 1) {
+    firstSignalMs ??= clock.now()
+    if (clock.now() - firstSignalMs > SAME_SIGNAL_MS) {
       logger.warn({}, 'second stop signal: exiting now')
       process.exit(1)
     }
     stop()
   })
+  // A parent with an IPC channel, such as `jackdaw dev`, takes the member with it when it ends.
+  process.once('disconnect', stop)
+  if (process.send !== undefined && !process.connected) stop()
   // Yield to the event loop once, so that a stop signal that arrived while the modules were loading
   // is handled before the server starts.
   await new Promise(setImmediate)
@@ -109,6 +116,7 @@ async function run({ options, container, advice, otlpProtocol }: ProcessOptions)
     logger.error({ error: error.message + portAdvice(error, options) }, 'cannot start')
     process.exit(1)
   })
+  if (process.connected) process.send?.(server.ports)
   if (process.stdout.isTTY && ['debug', 'info'].includes(options.logLevel))
     console.log(startLines(options, server.ports, packageJson.version))
 }

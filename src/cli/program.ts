@@ -19,6 +19,7 @@ import { addTopCommand } from './top-command.ts'
 const FIRST_STEPS = `Jackdaw ${packageJson.version}, a replicated in-memory cache
 
   jackdaw start                   start a server on this machine
+  jackdaw dev                     start three members
   jackdaw set greeting hello      write a key
   jackdaw get greeting            read it
   jackdaw search --prefix greet   list keys

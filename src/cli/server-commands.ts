@@ -1,5 +1,8 @@
-/** Commands for servers: `start`, `ping`, `stats`, `flush` and `invalidate`. */
+/** Commands for servers: `start`, `dev`, `ping`, `stats`, `flush` and `invalidate`. */
+
 import { launch } from '../launcher/launch.ts'
+import { runDevCluster } from './dev/dev-cluster.ts'
+import { DEV_HELP, readDevOptions } from './dev/dev-options.ts'
 import { EXIT, type ExitCode, UsageError } from './exit-code.ts'
 import { wholeNumber } from './number-argument.ts'
 import { clientCommand, databaseCommand, MAX_DATABASE, type Session, type Shell, withClient } from './session.ts'
@@ -22,6 +25,15 @@ export function addServerCommands(shell: Shell): void {
     .helpOption(false)
     .allowUnknownOption()
     .action(() => start(shell.terminal))
+  shell.program
+    .command('dev')
+    .description('start three members on this machine; `jackdaw dev -h` lists its options')
+    .argument('[options...]')
+    .helpOption(false)
+    .allowUnknownOption()
+    .action(async () => {
+      shell.exitCode = await dev(shell.terminal)
+    })
 
   clientCommand(shell, 'ping', 'check whether a server responds').action(withClient(shell, ping))
   clientCommand(shell, 'stats', 'print information and statistics for one member').action(withClient(shell, stats))
@@ -40,6 +52,14 @@ export function addServerCommands(shell: Shell): void {
 async function start(terminal: Terminal): Promise<void> {
   terminal.release()
   await launch(process.argv.slice(3))
+}
+
+async function dev(terminal: Terminal): Promise<ExitCode> {
+  const { argv, env } = process
+  const options = readDevOptions(argv.slice(3), env)
+  if (!options.wantsHelp) return (await runDevCluster(options)) ? EXIT.ok : EXIT.negative
+  await terminal.write(`${DEV_HELP}\n`)
+  return EXIT.ok
 }
 
 async function ping({ client, terminal, json }: Session<unknown>): Promise<ExitCode> {

@@ -56,7 +56,7 @@ test('npm start keeps the name of its member after the host name has changed', (
 })
 
 test('npm run cluster runs its members with the flags', () => {
-  assertFlags(...argumentsOf('cluster'), '--nodes=1')
+  assertFlags(...argumentsOf('cluster'), '--nodes=1', '--base-port=0', '--data-dir=')
 })
 
 test('jackdaw start runs the server with the flags', () => {

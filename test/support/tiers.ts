@@ -109,7 +109,7 @@ export const ALSO_CI = [
   'test/integration/cli/rdb-file.test.ts',
   'test/integration/cli/terminal.test.ts',
   'test/integration/client-readme.test.ts',
-  'test/integration/cluster-script.test.ts',
+  'test/integration/dev-cluster.test.ts',
   'test/integration/collection-keys-differential.test.ts',
   'test/integration/dashboard.test.ts',
   'test/integration/figures.test.ts',

@@ -1,7 +1,8 @@
-/** `npm run cluster` on separate ports. */
+/** `jackdaw dev` on separate ports. */
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
+import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { suite } from 'uvu'
@@ -9,15 +10,15 @@ import * as assert from 'uvu/assert'
 import { freePorts } from '../support/free-ports.ts'
 import { until } from '../support/until.ts'
 
-const test = suite('npm run cluster')
+const test = suite('jackdaw dev')
 
 /** The script uses so many ports, beginning with the base port. */
 const PORTS = 160
-const SCRIPT = fileURLToPath(new URL('../../scripts/cluster.ts', import.meta.url))
+const SCRIPT = fileURLToPath(new URL('../../bin/jackdaw.js', import.meta.url))
 
 /** Runs the script until it ends by itself, and expects that it fails with advice. */
 async function assertRefused(basePort: number | undefined): Promise<void> {
-  const args = [SCRIPT, '--nodes=2', `--base-port=${basePort}`, '--data-dir=']
+  const args = [SCRIPT, 'dev', '--nodes=2', `--base-port=${basePort}`, '--data-dir=']
   const { code, stdout, stderr } = await promisify(execFile)(process.execPath, args).catch((error) => error)
   assert.is(code, 1)
   assert.not.match(stdout, 'are ready')
@@ -38,7 +39,7 @@ test('a killed member can be started again, and closing the terminal ends all me
   const [basePort] = await freePorts(PORTS)
   const child = spawn(
     process.execPath,
-    [SCRIPT, '--nodes=2', `--base-port=${basePort}`, '--data-dir=', '--replicas', '0'],
+    [SCRIPT, 'dev', '--nodes=2', `--base-port=${basePort}`, '--data-dir=', '--replicas', '0'],
     {
       stdio: ['ignore', 'pipe', 'pipe'],
     },
@@ -71,6 +72,46 @@ test('a killed member can be started again, and closing the terminal ends all me
     child.kill('SIGTERM')
     await exit
   }
+})
+
+test('it reports free ports in one line, and its members end after it is killed', async () => {
+  const args = [SCRIPT, 'dev', '--nodes=2', '--base-port=0', '--data-dir=', '--json', '--log-level=info']
+  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'ignore'] })
+  try {
+    const [line] = await once(createInterface(child.stdout), 'line')
+    const urls: string[] = JSON.parse(line).members.map(
+      ({ ports }: { ports: { admin: number } }) => `http://127.0.0.1:${ports.admin}/readyz`,
+    )
+    const statuses = () =>
+      Promise.all(
+        urls.map((url) =>
+          fetch(url).then(
+            ({ status }) => status,
+            () => 0,
+          ),
+        ),
+      )
+    assert.equal(await statuses(), [200, 200])
+    child.kill('SIGKILL')
+    await until(async () => `${await statuses()}` === '0,0', 'the members to end')
+  } finally {
+    child.kill()
+  }
+})
+
+test('a Ctrl-C that arrives twice is a planned stop of a member', async () => {
+  const ports = ['http', 'resp', 'cluster', 'text', 'grpc', 'gossip', 'peer', 'admin'].map((name) => `--${name}-port=0`)
+  const child = spawn(process.execPath, [SCRIPT, 'start', ...ports, '--drain-ms=300'], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  const exit = once(child, 'exit')
+  for await (const line of createInterface(child.stdout)) {
+    if (!line.includes('"msg":"listening"')) continue
+    child.kill('SIGINT')
+    // The kernel would merge two pending signals of one kind.
+    child.kill('SIGQUIT')
+  }
+  assert.equal(await exit, [0, null])
 })
 
 test.run()

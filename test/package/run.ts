@@ -1,0 +1,158 @@
+/**
+ * `npm run test:package`: installs the npm package into empty folders and uses it, without root.
+ * The tarball runs on each supported version of Node.js, and the Git URL on the oldest. With
+ * `--full`, the Git URL runs on each version too. The last line is `N passed, N failed`.
+ */
+import assert from 'node:assert/strict'
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { chmodSync, cpSync, mkdirSync, mkdtempDisposableSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { delimiter, dirname, join, relative } from 'node:path'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import packageJson from '../../package.json' with { type: 'json' }
+import { findProgram } from '../support/skip.ts'
+import { until } from '../support/until.ts'
+
+const ROOT = fileURLToPath(new URL('../../', import.meta.url))
+const VERSIONS = ['20', '22', '24', packageJson.devDependencies.node]
+const MAX_PACKAGE_KB = 25_000
+const NOBODY = 65_534
+const USER = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : {}
+const TIMEOUT_MS = 600_000
+const NOT_IN_GIT = /(^|\/)(node_modules|dist|\.git)$|^(data|coverage)$/
+const EXAMPLE = /```js\n(.*?)```/s.exec(readFileSync(`${ROOT}docs/start/package.md`, 'utf8'))?.[1] ?? ''
+
+/** A user with one version of Node.js. All users share one home, and so the downloads. */
+class User {
+  readonly env: NodeJS.ProcessEnv
+  readonly #home: string
+
+  constructor(home: string, version: string) {
+    this.#home = home
+    const inherited = Object.entries(process.env).filter(
+      ([name]) => !/^(npm_(?!config_registry)|XDG_|NODE$|INIT_CWD)/i.test(name),
+    )
+    const path = [join(home, `node-${version}/package/bin`), dirname(findProgram('npm') ?? ''), '/usr/bin', '/bin']
+    const registry = execFileSync('npm', ['config', 'get', 'registry'], { encoding: 'utf8', cwd: home }).trim()
+    this.env = {
+      ...Object.fromEntries(inherited),
+      HOME: home,
+      PATH: path.join(delimiter),
+      npm_config_registry: registry,
+    }
+    const name = `node-${process.platform}-${process.arch}@${version}`
+    this.run(
+      home,
+      `mkdir node-${version} && cd node-${version} && tar -xzf "$(npm pack --silent ${name})" package/bin/node`,
+    )
+  }
+
+  run(cwd: string, commands: string, env: NodeJS.ProcessEnv = {}): string {
+    const options = {
+      cwd,
+      env: { ...this.env, ...env },
+      ...USER,
+      encoding: 'utf8',
+      timeout: TIMEOUT_MS,
+      stdio: 'pipe',
+    } as const
+    return execFileSync('sh', ['-ec', commands], options).trim()
+  }
+
+  /** Returns a new project in which `source` is installed. */
+  project(source: string): string {
+    const folder = this.run(this.#home, 'mktemp -d -p "$PWD"')
+    this.run(folder, `echo '{"scripts":{"which":"node --version"}}' >package.json && npm install --save-dev ${source}`)
+    return folder
+  }
+}
+
+/** Starts three members, uses them, and then kills the process that the user has started. */
+async function useCluster(user: User, cwd: string, jackdaw: string): Promise<void> {
+  const before = readdirSync(cwd)
+  const command = `exec ${jackdaw} dev --base-port=0 --data-dir= --json`
+  const dev = spawn('sh', ['-c', command], { cwd, env: user.env, ...USER, stdio: ['ignore', 'pipe', 'inherit'] })
+  const lines = createInterface(dev.stdout)
+  const closed = once(lines, 'close')
+  try {
+    const [line] = await Promise.race([once(lines, 'line'), closed])
+    const [a, b, c] = JSON.parse(line).members.map(({ ports }: { ports: object }) => ports)
+    user.run(cwd, `${jackdaw} set greeting hello -a 127.0.0.1:${a.resp}`)
+    assert.equal(user.run(cwd, `${jackdaw} get greeting -a 127.0.0.1:${b.resp}`), 'hello')
+    assert.equal(user.run(cwd, `${jackdaw} search --prefix greet -a 127.0.0.1:${c.resp}`), 'greeting')
+    for (const path of ['console', 'docs', 'openapi.json'])
+      assert.equal((await fetch(`http://127.0.0.1:${c.http}/${path}`)).status, 200, path)
+    dev.kill('SIGKILL')
+    const isGone = ({ admin }: { admin: number }) =>
+      fetch(`http://127.0.0.1:${admin}/livez`).then(
+        () => false,
+        () => true,
+      )
+    await until(async () => (await Promise.all([a, b, c].map(isGone))).every(Boolean), 'the members to end')
+    await closed
+    assert.deepEqual(readdirSync(cwd), before)
+  } finally {
+    dev.kill()
+  }
+}
+
+async function useProject(user: User, source: string): Promise<void> {
+  const folder = user.project(source)
+  assert.equal(user.run(folder, 'npm run --silent which'), user.run(folder, 'node --version'))
+  const kilobytes = Number.parseInt(user.run(folder, 'du -sk node_modules'), 10)
+  assert.ok(kilobytes * 1.024 <= MAX_PACKAGE_KB, `the installation has ${kilobytes} KiB`)
+  await useCluster(user, folder, 'npx jackdaw')
+  assert.match(user.run(folder, 'npx jackdaw start -h'), /--resp-port/)
+  writeFileSync(join(folder, 'cache.test.mjs'), EXAMPLE)
+  assert.match(user.run(folder, 'node --test --test-reporter=tap'), /^# pass 1$/m)
+}
+
+using work = mkdtempDisposableSync(join(tmpdir(), 'jackdaw-package-'))
+const [home, source] = [join(work.path, 'home'), join(work.path, 'home/jackdaw')]
+chmodSync(work.path, 0o755)
+mkdirSync(home)
+cpSync(ROOT, source, { recursive: true, filter: (path) => !NOT_IN_GIT.test(relative(ROOT, path)) })
+execFileSync('npm', ['pack', '--silent', `--pack-destination=${home}`], { cwd: ROOT, stdio: 'pipe' })
+if ('uid' in USER) execFileSync('chown', ['-R', `${NOBODY}:${NOBODY}`, home])
+const tarball = join(home, `jackdaw-${packageJson.version}.tgz`)
+const users = VERSIONS.map((version) => new User(home, version))
+const oldest = users[0] as User
+oldest.run(source, 'git init -q && git add -A && git -c user.name=test -c user.email=test@example.com commit -qm test')
+
+const checks: Record<string, () => Promise<void>> = {
+  'a failed download says what to do': async () => {
+    const closed = {
+      npm_config_registry: 'http://127.0.0.1:1',
+      XDG_CACHE_HOME: join(home, 'empty'),
+      npm_config_cache: join(home, 'empty'),
+    }
+    const output = oldest.run(
+      oldest.project(tarball),
+      'node_modules/.bin/jackdaw --help 2>&1 || echo "exit $?"',
+      closed,
+    )
+    assert.match(output, /^jackdaw: downloading Node.js .*\n[\s\S]*run it with Node.js 26.*\nexit 1$/)
+  },
+  'a global installation runs': async () => {
+    oldest.run(home, `npm install --global --prefix ${home}/global ${tarball}`)
+    await useCluster(oldest, oldest.run(home, 'mktemp -d -p "$PWD"'), `${home}/global/bin/jackdaw`)
+  },
+}
+for (const [index, user] of users.entries()) {
+  checks[`the tarball runs on Node.js ${VERSIONS[index]}`] = () => useProject(user, tarball)
+  if (user === oldest || process.argv.includes('--full'))
+    checks[`the Git URL runs on Node.js ${VERSIONS[index]}`] = () => useProject(user, `git+file://${source}`)
+}
+let failed = 0
+for (const [name, check] of Object.entries(checks)) {
+  const error = await check().then(
+    () => null,
+    (reason: Error) => reason,
+  )
+  console.log(error === null ? `ok    ${name}` : `FAIL  ${name}\n${error.stack}`)
+  if (error !== null) failed++
+}
+console.log(`${Object.keys(checks).length - failed} passed, ${failed} failed`)
+process.exitCode = failed === 0 ? 0 : 1
