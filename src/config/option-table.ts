@@ -100,7 +100,7 @@ export interface Options {
   readonly protectedMode: 'on' | 'off'
   readonly openNodes: string | null
   readonly openAnywhere: 'true' | 'false'
-  readonly lockOutClients: 'on' | 'off'
+  readonly lockOutCheckFile: string | null
   readonly allowedHosts: string
   readonly logLevel: LogLevel
   readonly slowRequestMs: number
@@ -665,10 +665,11 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: 'false',
     doc: 'Treat every node as one of `openNodes`.',
   },
-  lockOutClients: {
-    type: { kind: 'choice', values: ['on', 'off'] },
-    fallback: 'on',
-    doc: 'With `off`, a pod exits if its rolling update introduces `kubernetesPasswordSecret`.',
+  lockOutCheckFile: {
+    type: FILE,
+    fallback: null,
+    fallbackText: 'none',
+    doc: 'If set, a pod exits if its rolling update introduces `kubernetesPasswordSecret`. Otherwise it creates this file, and a restart skips the check.',
   },
   allowedHosts: {
     type: {

@@ -10,7 +10,7 @@
  * stands in for the file. A failure ends the start, and Kubernetes starts the pod again.
  */
 import { randomBytes, randomUUID } from 'node:crypto'
-import { stat } from 'node:fs/promises'
+import { stat, writeFile } from 'node:fs/promises'
 import type { Options } from '../config/index.ts'
 import type { ApiCall, ApiFailure, ApiPage, ApiSource } from '../discovery/api-source.ts'
 import type { Clock } from '../lib/clock.ts'
@@ -28,7 +28,8 @@ export type PodSecretsOptions = Pick<
   | 'kubernetesPasswordSecret'
   | 'memberKeysFile'
   | 'passwordFile'
-  | 'lockOutClients'
+  | 'lockOutCheckFile'
+  | 'name'
 >
 
 export interface PodSecretsParts {
@@ -50,26 +51,39 @@ interface PodSpec {
   readonly volumes?: readonly { readonly secret?: { readonly secretName?: string } }[]
 }
 
+interface Pod {
+  readonly metadata?: { readonly deletionTimestamp?: string }
+  readonly spec?: PodSpec
+  readonly status?: { readonly conditions?: readonly { readonly type?: string; readonly status?: string }[] }
+}
+
 /**
  * Creates the missing Secrets. Rejects if that fails, or if the password would lock out the clients
- * of the running pods. Mounted Secrets are used even if the API server is away.
+ * of the earlier pods. With mounted Secrets, a restart needs no API server.
  */
 export async function openPodSecrets(options: PodSecretsOptions, parts: PodSecretsParts): Promise<StandIns> {
   const { kubernetesKeysSecret: keysSecret, kubernetesPasswordSecret: passwordSecret } = options
   const lacksKeys = keysSecret !== null && (await isMissing(options.memberKeysFile))
   const lacksPassword = passwordSecret !== null && (await isMissing(options.passwordFile))
-  const sparesClients = passwordSecret !== null && options.lockOutClients === 'off'
-  if (!lacksKeys && !lacksPassword && !sparesClients) return {}
+  const checkFile = passwordSecret === null ? null : options.lockOutCheckFile
+  const mustCheck = checkFile !== null && (await isMissing(checkFile))
+  if (!lacksKeys && !lacksPassword && !mustCheck) return {}
   const api = new NamespaceApi(await parts.openApi(), options.kubernetesNamespace ?? '', parts)
-  const running = await api.currentTemplate(options.kubernetesStatefulSet ?? '').catch((error: Error) => {
-    if (lacksKeys || lacksPassword) throw error
-    parts.logger.warn({ error: error.message }, 'cannot check whether the running pods require the password')
-    return null
-  })
-  if (sparesClients && running !== null && !mounts(running, passwordSecret)) throw lockOut(passwordSecret)
-  const newKeys = (): string =>
-    firstKeyFile(randomBytes(32), running === null || waitsForKeys(running) ? null : parts.clock.wallMs())
-  const newPassword = (): string => randomBytes(16).toString('hex')
+  const statefulSet = options.kubernetesStatefulSet ?? ''
+  // A single pod has no neighbour, and a StatefulSet that was created again has no earlier
+  // template.
+  const neighbour = await api.readyPod(`${statefulSet}-${options.name === `${statefulSet}-0` ? 1 : 0}`)
+  const earlier = [neighbour, await api.currentTemplate(statefulSet)].filter((spec) => spec !== null)
+  if (mustCheck) {
+    if (!earlier.every((spec) => mounts(spec, passwordSecret))) throw lockOut(passwordSecret)
+    await writeFile(checkFile, '')
+  }
+  const newKeys = (): string => firstKeyFile(randomBytes(32), earlier.every(waitsForKeys) ? null : parts.clock.wallMs())
+  const newPassword = (): string => {
+    if (neighbour !== null && mounts(neighbour, passwordSecret))
+      throw new Error(`the secret ${passwordSecret} is gone: create it again, with the password that the clients use`)
+    return randomBytes(16).toString('hex')
+  }
   return {
     keys: lacksKeys ? await api.secretValue(keysSecret, 'keys', newKeys) : undefined,
     password: lacksPassword ? await api.secretValue(passwordSecret, 'password', newPassword) : undefined,
@@ -80,7 +94,7 @@ async function isMissing(path: string | null): Promise<boolean> {
   return (await stat(path ?? '').catch(() => null)) === null
 }
 
-function mounts({ volumes = [] }: PodSpec, secret: string): boolean {
+function mounts({ volumes = [] }: PodSpec, secret: string | null): boolean {
   return volumes.some((volume) => volume.secret?.secretName === secret)
 }
 
@@ -89,7 +103,7 @@ function waitsForKeys({ containers = [] }: PodSpec): boolean {
   return containers.some(({ env = [] }) => env.some(({ name }) => name === 'JACKDAW_KUBERNETES_KEYS_SECRET'))
 }
 
-function lockOut(secret: string): Error {
+function lockOut(secret: string | null): Error {
   return new Error(
     `the earlier pods do not require the password in the secret ${secret}, so this update would lock out their clients, and stops here. ` +
       'To keep the cache open, set the chart value auth.enabled=false. To require the password, give it to the clients first ' +
@@ -107,6 +121,13 @@ class NamespaceApi {
     this.#source = source
     this.#namespace = namespace
     this.#parts = parts
+  }
+
+  /** Returns the spec of a pod, or `null` unless it is ready and stays. */
+  async readyPod(name: string): Promise<PodSpec | null> {
+    const { metadata, spec = null, status } = (await this.#read<Pod>('api/v1', 'pods', name)) ?? {}
+    const isReady = status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True') === true
+    return isReady && metadata?.deletionTimestamp === undefined ? spec : null
   }
 
   /**

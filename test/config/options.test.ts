@@ -39,7 +39,7 @@ test('all options have defaults', () => {
     allowedHosts: '',
     openNodes: null,
     openAnywhere: 'false',
-    lockOutClients: 'on',
+    lockOutCheckFile: null,
     kubernetesKeysSecret: null,
     kubernetesPasswordSecret: null,
     kubernetesNode: null,

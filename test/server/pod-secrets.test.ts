@@ -1,5 +1,7 @@
 /** The secrets that pods create, against a model of the Kubernetes API. */
 import { rejects } from 'node:assert/strict'
+import { mkdtempDisposableSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ApiSource } from '../../src/discovery/api-source.ts'
@@ -24,8 +26,9 @@ const CURRENT = {
 class Cluster {
   readonly clock = new FakeClock()
   readonly secrets = new Map<string, { data: Record<string, string>; manager: string }>()
+  /** The spec of the ready pod `jackdaw-0`. */
+  neighbour: object | undefined
   isAway = false
-  calls = 0
   readonly #random: SeededRandom
   readonly #template: object
 
@@ -38,6 +41,7 @@ class Cluster {
     list: ({ path, fieldSelector = '' }, _limit, _token, done) =>
       this.#later(() => {
         const item = {
+          pods: this.neighbour && { spec: this.neighbour, status: { conditions: [{ type: 'Ready', status: 'True' }] } },
           statefulsets: { status: { currentRevision: 'jackdaw-1' } },
           controllerrevisions: { data: { spec: { template: { spec: this.#template } } } },
           secrets: this.secrets.get(fieldSelector.replace('metadata.name=', '')),
@@ -56,7 +60,6 @@ class Cluster {
   }
 
   #later(respond: () => void) {
-    this.calls++
     return { abort: this.isAway ? () => {} : this.clock.after(100 * this.#random.next(), respond).cancel }
   }
 
@@ -68,7 +71,8 @@ class Cluster {
       kubernetesPasswordSecret: 'jackdaw-auth',
       memberKeysFile: '/not/mounted',
       passwordFile: '/not/mounted',
-      lockOutClients: 'on',
+      name: 'jackdaw-2',
+      lockOutCheckFile: null,
       ...changes,
     } as const
     const turns = setInterval(() => this.clock.advance(this.isAway ? 1000 : 20), 0)
@@ -92,27 +96,46 @@ test('pods that start together agree on one key and one password, which later po
 })
 
 test('the first key of running pods says until when members without it are accepted', async () => {
-  const { keys } = await new Cluster(KEYLESS).start({ kubernetesPasswordSecret: null })
-  assert.match(keys ?? '', /=\n# Members without a key are accepted until \d{4}-.*Z\n$/)
+  const adopting = new Cluster(CURRENT)
+  adopting.neighbour = KEYLESS
+  for (const cluster of [new Cluster(KEYLESS), adopting]) {
+    const { keys } = await cluster.start({ kubernetesPasswordSecret: null })
+    assert.match(keys ?? '', /=\n# Members without a key are accepted until \d{4}-.*Z\n$/)
+  }
 })
 
-test('mounted secrets need no API server, and a missing one ends the start', async () => {
+test('a restart with mounted secrets needs no API server, but a first check or a missing secret does', async () => {
+  using folder = mkdtempDisposableSync(`${tmpdir()}/jackdaw-check-`)
   const cluster = new Cluster(CURRENT)
+  const mounted = { memberKeysFile: MOUNTED, passwordFile: MOUNTED, lockOutCheckFile: `${folder.path}/passed` }
   cluster.isAway = true
-  const mounted = { memberKeysFile: MOUNTED, passwordFile: MOUNTED }
+  await rejects(cluster.start(mounted), /no response in time/)
+  cluster.isAway = false
+  await cluster.start(mounted)
+  cluster.isAway = true
   assert.equal(await cluster.start(mounted), {})
-  assert.is(cluster.calls, 0)
-  assert.equal(Object.values(await cluster.start({ ...mounted, lockOutClients: 'off' })), [undefined, undefined])
   await rejects(cluster.start({ passwordFile: MOUNTED }), /no response in time/)
 })
 
 test('a password that no value has asked for stops the update of open pods, even if its secret exists', async () => {
-  const cluster = new Cluster(KEYLESS)
-  for (const passwordFile of ['/not/mounted', MOUNTED])
-    await rejects(cluster.start({ passwordFile, lockOutClients: 'off' }), /auth.enabled=false.*auth.enabled=true/)
-  assert.is(cluster.secrets.size, 0)
-  assert.ok((await cluster.start()).password)
-  assert.ok((await new Cluster(CURRENT).start({ lockOutClients: 'off' })).password)
+  using folder = mkdtempDisposableSync(`${tmpdir()}/jackdaw-check-`)
+  const lockOutCheckFile = `${folder.path}/passed`
+  const adopting = new Cluster(CURRENT)
+  adopting.neighbour = KEYLESS
+  for (const cluster of [new Cluster(KEYLESS), adopting]) {
+    for (const passwordFile of ['/not/mounted', MOUNTED])
+      await rejects(cluster.start({ passwordFile, lockOutCheckFile }), /auth.enabled=false.*auth.enabled=true/)
+    assert.is(cluster.secrets.size, 0)
+    assert.ok((await cluster.start()).password)
+  }
+  assert.ok((await new Cluster(CURRENT).start({ lockOutCheckFile })).password)
+})
+
+test('a deleted password that running pods use is not replaced', async () => {
+  const cluster = new Cluster(CURRENT)
+  cluster.neighbour = CURRENT
+  await rejects(cluster.start(), /jackdaw-auth is gone/)
+  assert.not.ok(cluster.secrets.has('jackdaw-auth'))
 })
 
 test('an empty value that somebody else has set is never used', async () => {

@@ -103,8 +103,9 @@
   value: {{ . }}
 {{- if (include "jackdaw.authSecret" $ | fromYaml).isDefault }}
 # The update of a release without this password stops at its first pod, until auth.enabled is set.
-- name: JACKDAW_LOCK_OUT_CLIENTS
-  value: "off"
+# /dev/shm outlives a container, and unlike an emptyDir it does not block a drain.
+- name: JACKDAW_LOCK_OUT_CHECK_FILE
+  value: /dev/shm/jackdaw-lock-out-checked
 {{- end }}
 {{- end }}
 {{- if .Values.auth.localOnly }}

@@ -46,6 +46,19 @@ tests:
         - { apiVersion: v1, kind: Pod, metadata: { name: jackdaw-0, namespace: caches }, spec: { volumes: [] } }
     asserts:
       - failedTemplate: { errorPattern: Nothing was changed }
+  - it: refuses to replace a deleted password that running pods use
+    template: templates/statefulset.yaml
+    kubernetesProvider:
+      scheme:
+        "v1/Pod": { gvr: { version: v1, resource: pods }, namespaced: true }
+      objects:
+        - apiVersion: v1
+          kind: Pod
+          metadata: { name: jackdaw-0, namespace: caches }
+          spec: { volumes: [{ secret: { secretName: jackdaw-auth } }] }
+          status: { phase: Running }
+    asserts:
+      - failedTemplate: { errorPattern: the secret jackdaw-auth is gone }
   - it: closes an open release if a value asks for that
     template: templates/statefulset.yaml
     set: { auth.enabled: true }

@@ -10,13 +10,13 @@ tests:
       - contains: { path: &env "spec.template.spec.containers[0].env", content: { name: JACKDAW_KUBERNETES_KEYS_SECRET, value: jackdaw-members } }
       - contains: { path: *env, content: { name: JACKDAW_KUBERNETES_PASSWORD_SECRET, value: jackdaw-auth } }
       - contains: { path: *env, content: { name: JACKDAW_PASSWORD_FILE, value: /etc/jackdaw/auth/password } }
-      - contains: { path: *env, content: { name: JACKDAW_LOCK_OUT_CLIENTS, value: "off" } }
+      - contains: { path: *env, content: { name: JACKDAW_LOCK_OUT_CHECK_FILE, value: /dev/shm/jackdaw-lock-out-checked } }
       - equal: { path: "spec.template.spec.volumes[0].secret.optional", value: true }
       - equal: { path: "spec.template.spec.volumes[1].secret.optional", value: true }
   - it: goes on with that update if a value asks for the password
     set: { auth.enabled: true }
     asserts:
-      - notContains: { path: *env, content: { name: JACKDAW_LOCK_OUT_CLIENTS }, any: true }
+      - notContains: { path: *env, content: { name: JACKDAW_LOCK_OUT_CHECK_FILE }, any: true }
   - it: gives the pods a token for the secrets, also with discovery by DNS
     set: { discovery: dns }
     asserts:

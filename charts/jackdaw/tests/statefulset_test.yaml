@@ -208,7 +208,7 @@ tests:
               labelSelector:
                 matchLabels: { app.kubernetes.io/name: jackdaw, app.kubernetes.io/instance: jackdaw }
   - it: keeps installed pods apart that have a node each
-    set: { topologySpread.whenUnsatisfiable: DoNotSchedule }
+    set: { auth.enabled: false, topologySpread.whenUnsatisfiable: DoNotSchedule }
     kubernetesProvider:
       scheme: &workload
         "apps/v1/StatefulSet": { gvr: { group: apps, version: v1, resource: statefulsets }, namespaced: true }
@@ -220,7 +220,7 @@ tests:
     asserts:
       - exists: { path: "spec.template.spec.topologySpreadConstraints[0].minDomains" }
   - it: strands no installed pod that shares a node
-    set: { topologySpread.whenUnsatisfiable: DoNotSchedule }
+    set: { auth.enabled: false, topologySpread.whenUnsatisfiable: DoNotSchedule }
     kubernetesProvider:
       scheme: *workload
       objects:

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { whileChecking } from '../checking-client.ts'
-import { run } from '../command.ts'
+import { run, runWords } from '../command.ts'
 import { CHART, imageTag, inNamespace, Release } from '../helm.ts'
 import { requireKeys, writeKeys } from '../key-set.ts'
 import { type Kube, MANIFEST } from '../kube.ts'
@@ -65,6 +65,7 @@ export const templateClosed: Scenario = {
       await requireKeptSecret(release.kube, 'jackdaw-auth', 'password', manifest)
       for (const pod of await release.kube.pods())
         if ((await release.kube.restarts(pod)) > 0) throw new Error(`${pod} has crashed`)
+      await requireRestartWithoutApi(context, release)
     })
   },
 }
@@ -117,6 +118,22 @@ export const templateUpdated: Scenario = {
       await requireKeys(release.client, 'once the key is required')
     })
   },
+}
+
+/** A process that restarts while the API server is away must serve again. */
+async function requireRestartWithoutApi({ settings, leftOut }: Context, release: Release): Promise<void> {
+  const { api, kill } = settings
+  if (api === null || kill === null)
+    return leftOut('a restart without the API server', 'E2E_API or E2E_KILL is not set')
+  const address = await release.kube.kubectl(['get', 'pod', 'jackdaw-1', '--output=jsonpath={.status.podIP}'])
+  const isReady = `${settings.loadPrefix} fortio curl -quiet http://${address}:9090/readyz`
+  await runWords(api, ['stop'])
+  try {
+    await runWords(kill, ['jackdaw-1'])
+    await run('sh', ['-c', `sleep 1; until ${isReady}; do sleep 1; done`], { timeoutMs: REFUSED_WITHIN_MS })
+  } finally {
+    await runWords(api, ['start'], { timeoutMs: REFUSED_WITHIN_MS })
+  }
 }
 
 async function inRendered({ settings }: Context, event: (release: Release) => Promise<void>): Promise<void> {
