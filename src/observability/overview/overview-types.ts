@@ -88,7 +88,8 @@ export interface ShownCopy extends RunningCopy {
 /**
  * The health level of the cluster. `warn`: a member is down, absent or not ready, or slots lack a
  * replica. `bad`: some keys are not served, or a member cannot be sent data, or a member is down
- * while slots lack a replica or another member does not respond. `concerns.ts` has further reasons.
+ * while slots lack a replica or another member does not respond. A recent loss of keys is `bad`
+ * while a member is down, and then `warn`. `concerns.ts` has further reasons.
  */
 export type Level = 'ok' | 'warn' | 'bad'
 

@@ -40,6 +40,8 @@ export interface OverviewInput {
 }
 
 const SHOWN_RANGES = 200
+/** A loss of keys stays in the verdict for as long as the charts show it. */
+const LOSS_SHOWN_MS = 15 * 60_000
 /** No estimate is made from the first slots of a copy, because the rest may be much slower. */
 const ESTIMATE_AFTER_SHARE = 0.25
 
@@ -65,6 +67,7 @@ export function overviewOf(input: OverviewInput): Overview {
   const responding = members.filter(({ name, state }) => name === report.seenBy || !['down', 'unknown'].includes(state))
   const named = (list: 'stalled' | 'awaited' | 'refusedWrites'): string[] =>
     [...new Set(responding.flatMap(({ name }) => figures.get(name)?.[list] ?? []))].sort()
+  const losses = records.filter(({ kind, ms }) => kind === 'lost' && nowMs - ms < LOSS_SHOWN_MS).map(({ ms }) => ms)
   const isUncopied = ({ owner, copies }: SlotRange): boolean =>
     owner !== null && !copies.some(({ complete }) => complete)
   return {
@@ -83,6 +86,7 @@ export function overviewOf(input: OverviewInput): Overview {
       stalled: named('stalled'),
       awaited: named('awaited'),
       needsTakeover: responding.some(({ name }) => figures.get(name)?.needsTakeover),
+      lostMs: losses.length > 0 ? Math.max(...losses) : undefined,
       refusedWrites: [
         ...named('refusedWrites'),
         ...(input.needsVolume && members.some(isFailingPrimary) ? ['volume'] : []),

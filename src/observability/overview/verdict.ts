@@ -4,6 +4,7 @@
  * overview page shows.
  */
 
+import { clock } from '../../lib/format.ts'
 import { countOf, durationOf, listOf } from '../../lib/words.ts'
 import { type Concern, type ConcernInput, concernsOf } from './concerns.ts'
 import type { Level, ShownCopy, ShownMember, SlotGroup, Verdict } from './overview-types.ts'
@@ -27,6 +28,8 @@ export interface VerdictInput extends ConcernInput {
   readonly awaited: readonly string[]
   /** Whether the awaited members are running, but their volumes have lost their copies. */
   readonly needsTakeover?: boolean
+  /** The cluster time of a recent failover that found no in-sync replica. */
+  readonly lostMs?: number | undefined
 }
 
 const NEARLY_FULL_SHARE = 0.75
@@ -34,7 +37,7 @@ const NO_REPLICAS = 'Keys have no replicas (replicas=0). If a member fails, its 
 
 /** The most urgent finding is the headline. The other findings are listed among the checks. */
 export function verdictOf(input: VerdictInput): Verdict {
-  const { members, absent, replicas, isSharded, stalled, awaited } = input
+  const { members, absent, slots, replicas, isSharded, stalled, awaited, lostMs } = input
   const verdict: Verdict = {
     ...(isSharded
       ? shardedVerdict(input)
@@ -49,12 +52,29 @@ export function verdictOf(input: VerdictInput): Verdict {
   const urgent = isCause ? [] : concerns.filter(({ level }) => level === 'bad')
   const at = (level: Level): Verdict[] => (verdict.level === level ? [verdict] : [])
   const absence = absent.length > 0 ? [absenceOf(absent)] : []
-  const [headline, ...others] = new Set([...urgent, ...at('bad'), ...absence, ...at('warn'), ...concerns, verdict])
+  const isAnyDown = members.some(({ state }) => state === 'down')
+  const loss = lostMs === undefined ? [] : [lossOf(lostMs, isSharded, isAnyDown)]
+  // A loss is more urgent than the failed members that caused it, but less than an outage.
+  const isOutage = isCause || slots.some(({ primary }) => primary === null)
+  const severe = isAnyDown && !isOutage ? [...loss, ...at('bad')] : [...at('bad'), ...loss]
+  const [headline, ...others] = new Set([...urgent, ...severe, ...absence, ...at('warn'), ...concerns, verdict])
+  const textOf = (title: string): string =>
+    (lostMs === undefined ? title : title.replace('Every key', 'Every remaining key')).slice(0, -1)
   return {
     ...verdict,
     ...headline,
     update: updateAdvice(input, verdict),
-    checks: [...others.map(({ level, title }) => ({ level, text: title.slice(0, -1) })), ...verdict.checks],
+    checks: [...others.map(({ level, title }) => ({ level, text: textOf(title) })), ...verdict.checks],
+  }
+}
+
+function lossOf(ms: number, isSharded: boolean, isAnyDown: boolean): Concern {
+  return {
+    level: isAnyDown ? 'bad' : 'warn',
+    title: `Keys ${isSharded ? 'were' : 'may have been'} lost at ${clock(ms)} UTC.`,
+    text:
+      'A failover found no in-sync replica, so keys or their latest writes are missing. ' +
+      'Applications must write them again. Explain shows whether a missing key is affected.',
   }
 }
 

@@ -230,4 +230,13 @@ test('a wait that only an operator can end has its own headline', () => {
   assert.is(headline(waiting), 'bad: The store waits for a takeover.')
 })
 
+test('a loss of keys is the headline, unless keys are not served now', () => {
+  const lost = 'Keys were lost at 00:00:01 UTC.'
+  const members = [member('a'), member('b', 'down')]
+  assert.is(headline({ lostMs: 1000, members, slots: [group('a', 16_384)] }), `bad: ${lost}`)
+  assert.equal(summary({ lostMs: 1000 }), ['warn', lost, true, 'May start now'])
+  assert.match(headline({ lostMs: 1000, members, slots: [group('a', 8192), group(null, 8192)] }), 'not served')
+  assert.match(headline({ lostMs: 1000, ...store() }), 'Keys may have been lost')
+})
+
 test.run()
