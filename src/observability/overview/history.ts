@@ -24,6 +24,8 @@ export interface Counters {
   readonly requests: Readonly<Record<Protocol, number>>
   /** Errors that clients have received, without routine ones such as redirects. */
   readonly errors: number
+  /** The same errors, by protocol and by whose fault they are. */
+  readonly faults?: readonly { readonly labels: Readonly<Record<string, unknown>>; readonly value: number }[]
   readonly gets: number
   readonly hits: number
   /**
@@ -53,9 +55,10 @@ const PROTOCOLS = ['http', 'resp', 'text', 'grpc'] as const
 type Protocol = (typeof PROTOCOLS)[number]
 
 /**
- * The names of the figures in a `Sample`, in order. Rates are per second. The latencies `p50` and
- * `p99` are in ms, and `null` if there were no requests. `keys` counts only primary slots. `cpu` is
- * a share of one core. Add new figures at the end, because members exchange them by position.
+ * The names of the figures in a `Sample`, in order. Rates are per second. Requests include
+ * those with an error. The latencies `p50` and `p99` are in ms, and `null` if there were no
+ * requests. `keys` counts only primary slots. `cpu` is a share of one core. Add new figures at the
+ * end, because members exchange them by position.
  */
 export const FIGURES = [
   ...PROTOCOLS,
@@ -134,9 +137,14 @@ export class History {
       const value = quantileOf(share, durations, this.#bounds)
       return value === null ? null : rounded(value * 1000)
     }
+    const requests = (protocol: Protocol): number => {
+      const errors = (fault: string): number => faultsOf(to, protocol, fault) - faultsOf(from, protocol, fault)
+      // The errors of clients are among `requests`, unless they were refused before they counted.
+      const others = Math.max(to.requests[protocol] - from.requests[protocol], errors('client'))
+      return rate(0, others + errors('server'))
+    }
     return [
-      // The count can fall, because some commands are refused before they count as requests.
-      ...PROTOCOLS.map((protocol) => Math.max(0, rate(from.requests[protocol], to.requests[protocol]))),
+      ...PROTOCOLS.map(requests),
       rate(from.gets, to.gets),
       rate(from.hits, to.hits),
       ms(0.5),
@@ -155,6 +163,10 @@ export class History {
       rate(from.errors, to.errors),
     ]
   }
+}
+
+function faultsOf({ faults = [] }: Counters, protocol: Protocol, fault: string): number {
+  return faults.find(({ labels }) => labels['protocol'] === protocol && labels['fault'] === fault)?.value ?? 0
 }
 
 /**

@@ -85,7 +85,7 @@ export interface MonitorParts {
   readonly waitingPods: () => readonly StopWait[]
   readonly needsTakeover: () => boolean
   readonly isOverloaded: () => boolean
-  readonly refusals: Pick<RefusalLog, 'unexpected' | 'recentCauses'>
+  readonly refusals: Pick<RefusalLog, 'unexpected' | 'recentCauses' | 'faults'>
   readonly protectedShare: () => number
   readonly layout: () => NodeLayout
   /** Whether this member is the primary of the databases that are not sharded. */
@@ -229,7 +229,7 @@ export class Monitor {
     this.#history.tick(nowMs(), () => {
       const now = counters()
       this.#noticeEvictions(now.evicted)
-      return now
+      return { ...now, faults: this.#parts.refusals.faults }
     })
     this.#copies.update(clusterInfo.replicas(), clock.now())
     this.#noticeMembers()

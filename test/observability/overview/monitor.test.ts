@@ -33,7 +33,7 @@ function monitorOf(members: Cluster, name: string, parts: Partial<MonitorParts> 
     profile: 'cache',
     isSharded: true,
     bounds: BOUNDS,
-    refusals: { unexpected: 2, recentCauses: [] },
+    refusals: { unexpected: 2, recentCauses: [], faults: [] },
     protectedShare: () => node.store.protectedShare,
     isPrimary: () => node.isPrimary(UNSHARDED_SLOT),
     primaryService: null,
@@ -182,7 +182,7 @@ test('a stopped pod is absent for as long as the StatefulSet expects it', () => 
   members.close()
 })
 
-test('an event says so if a failover has lost keys', () => {
+test('an event says so if a failover has lost keys, and so does the headline for 15 minutes', () => {
   const members = cluster({ nodes: 3, seed: 5, replicas: 0 })
   members.startAll()
   members.untilReady()
@@ -190,13 +190,45 @@ test('an event says so if a failover has lost keys', () => {
   const monitor = monitorOf(members, first)
   members.kill(last, true)
   members.clock.advance(15_000)
-  let texts = ''
-  monitor.overview(0, (overview) => {
-    texts = textsOf(overview)
-  })
-  members.clock.advance(3000)
-  assert.match(texts, /found no in-sync replica for [\d,]+ slots/)
+  const seen: Overview[] = []
+  for (const ms of [15 * 60_000, 3000]) {
+    monitor.overview(0, (overview) => seen.push(overview))
+    members.clock.advance(ms)
+  }
+  const [early, late] = seen as [Overview, Overview]
+  assert.match(textsOf(early), /found no in-sync replica for [\d,]+ slots/)
+  assert.match(early.verdict.title, /^Keys were lost at [\d:]+ UTC\.$/)
+  assert.not.match(late.verdict.title, 'lost')
   monitor.close()
+  members.close()
+})
+
+test('the requests of a member include those that got an error', () => {
+  const members = cluster({ nodes: 1, seed: 5 })
+  members.startAll()
+  members.untilReady()
+  const { node, clock } = members.instance('jackdaw-0')
+  const total = (perSecond: number): number => (perSecond * clock.now()) / 1000
+  const monitor = monitorOf(members, 'jackdaw-0', {
+    counters: () => ({ ...countersOf(node), requests: { http: total(9), resp: 0, text: 0, grpc: 0 } }),
+    refusals: {
+      unexpected: 0,
+      recentCauses: [],
+      get faults() {
+        return [
+          { labels: { protocol: 'http', fault: 'server' }, value: total(52) },
+          // These are among the 9 requests.
+          { labels: { protocol: 'http', fault: 'client' }, value: total(2) },
+          // These were refused before they counted as requests.
+          { labels: { protocol: 'resp', fault: 'client' }, value: total(4) },
+        ]
+      },
+    },
+  })
+  members.clock.advance(20_000)
+  const requests: unknown[] = []
+  monitor.overview(0, (overview) => requests.push(overview.members[0]?.requests))
+  assert.equal(requests, [9 + 52 + 4])
   members.close()
 })
 
