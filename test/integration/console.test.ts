@@ -172,16 +172,16 @@ test('an edit changes neither other numbers, nor line ends, nor the time of the 
 }) => {
   const { http } = member.ports
   const json = '{"id":12345678901234567890,"price":1.10,"2":"a, \\"{b}","1":[]}'
-  await call(http, '/set?ttl=1h', { body: `{"exact":${json},"lines":"a\\r\\nb"}` })
+  await call(http, '/set?ttl=30m', { body: `{"exact":${json},"lines":"a\\r\\nb"}` })
   await openKey(browser, url, 'exact')
   assert.match((await browser.texts('.tree')).join(), /id: 12345678901234567890\s+price: 1.10\s+2: /)
-  await browser.evaluate('{ const { now } = Date; Date.now = () => now() + 1_800_000 }')
+  await browser.evaluate('{ const { now } = Date; Date.now = () => now() - 1_800_000 }')
   await browser.click('.head .actions .btn')
   await browser.click('.head .main')
   await browser.until('document.querySelector(".tree") !== null')
-  assert.is((await call(http, '/get/exact')).text.replace(/\n *|(?<=":) /g, ''), json)
+  assert.is((await call(http, '/get/exact')).text, json)
   const { value } = JSON.parse((await call(http, '/explain/exact')).text) as KeyExplanation
-  assert.ok((value?.expiresInMs ?? 0) <= 1_800_000)
+  assert.ok((value?.expiresInMs ?? Infinity) <= 1_800_000)
 
   await openKey(browser, url, 'lines')
   assert.equal(await browser.texts('.head > .actions > .btn'), ['Set TTL', 'Delete'])

@@ -25,6 +25,9 @@ export class Browser {
   readonly complaints: string[] = []
   /** The URL of every request. */
   readonly asked: string[] = []
+  /** The text of every `confirm`, and the answer that the next one gets. */
+  readonly questions: string[] = []
+  agrees = true
   readonly #chromium: Chromium
   readonly #page: Page
 
@@ -34,6 +37,10 @@ export class Browser {
     page.setDefaultTimeout(PATIENCE_MS)
     page.on('request', (request) => this.asked.push(request.url()))
     page.on('requestfailed', (request) => this.complaints.push(`${request.url()}: ${request.failure()?.errorText}`))
+    page.on('dialog', (dialog) => {
+      if (dialog.type() === 'confirm') this.questions.push(dialog.message())
+      void (this.agrees ? dialog.accept() : dialog.dismiss())
+    })
     page.on('pageerror', (error) => this.complaints.push(String(error)))
     page.on('console', (message) => {
       if (['error', 'warn'].includes(message.type())) this.complaints.push(message.text())
@@ -53,6 +60,31 @@ export class Browser {
   /** Answers each question of the browser for user and password. */
   async logIn(username: string, password: string): Promise<void> {
     await this.#page.authenticate({ username, password })
+  }
+
+  /** Leaves the browser's login prompts open. The result gets a function to answer each of them. */
+  async holdLogins(): Promise<((username: string, password: string) => Promise<unknown>)[]> {
+    const prompts: ((username: string, password: string) => Promise<unknown>)[] = []
+    const session = await this.#page.createCDPSession()
+    // A request that the page has aborted cannot be continued.
+    session.on('Fetch.requestPaused', ({ requestId }) => {
+      session.send('Fetch.continueRequest', { requestId }).catch(() => {})
+    })
+    session.on('Fetch.authRequired', ({ requestId }) =>
+      prompts.push((username, password) =>
+        session.send('Fetch.continueWithAuth', {
+          requestId,
+          authChallengeResponse: { response: 'ProvideCredentials', username, password },
+        }),
+      ),
+    )
+    await session.send('Fetch.enable', { handleAuthRequests: true })
+    return prompts
+  }
+
+  /** Runs a script in each new page, before the page's own scripts. */
+  async prepare(script: string): Promise<void> {
+    await this.#page.evaluateOnNewDocument(script)
   }
 
   /** Evaluates an expression in the page and returns its JSON value. Rejects if it throws. */

@@ -5,10 +5,12 @@
 import type { JSX } from 'preact'
 import { useRef, useState } from 'preact/hooks'
 import { whole } from '../../../src/lib/format.ts'
+import { countOf } from '../../../src/lib/words.ts'
 import type { KeyList } from '../../../src/requests/key-facts.ts'
-import { type ApiError, getJson, request } from './api.ts'
+import { type ApiError, getJson, jsonOf, request } from './api.ts'
+import { shownName } from './shown-name.ts'
 
-const PART = '1000'
+const PART = 1000
 /** If more keys than this would be deleted, the user must type the prefix to confirm. */
 const MANY = 1000
 const EXAMPLES = 5
@@ -33,6 +35,10 @@ export function DeleteAll({ database, prefix, found, onDeleted }: DeleteAllProps
   const total = `${isComplete ? '' : 'more than '}${whole(count)} ${count === 1 ? 'key' : 'keys'}`
   const needsTyping = count > MANY
 
+  const list = (cursor: string | null): Promise<KeyList> => {
+    const parameters = new URLSearchParams({ prefix, limit: String(PART), ...(cursor === null ? {} : { cursor }) })
+    return getJson<KeyList>(`/console/keys?database=${database}&${parameters}`)
+  }
   const run = async (): Promise<void> => {
     setDeleted(0)
     setError('')
@@ -40,22 +46,25 @@ export function DeleteAll({ database, prefix, found, onDeleted }: DeleteAllProps
       let cursor: string | null = null
       let sum = 0
       do {
-        const parameters = new URLSearchParams({ prefix, limit: PART, ...(cursor === null ? {} : { cursor }) })
-        const part: KeyList = await getJson<KeyList>(`/console/keys?database=${database}&${parameters}`)
+        const part: KeyList = await list(cursor)
         const body = JSON.stringify(part.keys.map(({ key }) => key))
         const answer = await request(`/delete?database=${database}`, {
           method: 'POST',
           body,
           headers: { 'content-type': 'application/json' },
         })
-        sum += ((await answer.json()) as { deleted: number }).deleted
+        sum += (await jsonOf<{ deleted: number }>(answer)).deleted
         setDeleted(sum)
         cursor = part.cursor
       } while (cursor !== null)
-      dialog.current?.close()
+      // A list counts the keys that are not UTF-8, but cannot name them.
+      const rest = await list(null)
+      const left = rest.keys.length < PART ? rest.count - rest.keys.length : 0
+      if (left === 0) dialog.current?.close()
+      else setError(`Deleted ${whole(sum)}, and left ${countOf(left, 'key')} whose name is not UTF-8. Use redis-cli.`)
       onDeleted()
     } catch (failure) {
-      setError(`${(failure as ApiError).message} Retry to delete the remaining keys.`)
+      setError(`${(failure as ApiError).message} Some keys may be deleted. Retry to delete the others.`)
     }
     setDeleted(null)
   }
@@ -72,11 +81,12 @@ export function DeleteAll({ database, prefix, found, onDeleted }: DeleteAllProps
       <dialog ref={dialog} aria-label="Delete all of these keys?">
         <h2>Delete {total}?</h2>
         <p>
-          All keys in database {database} that start with <code>{prefix}</code>, on all members. This cannot be undone.
+          All keys in database {database} that start with <code>{shownName(prefix)}</code>, on all members. This cannot
+          be undone.
         </p>
         <ul class="mono examples">
           {keys.slice(0, EXAMPLES).map(({ key }) => (
-            <li key={key}>{key}</li>
+            <li key={key}>{shownName(key)}</li>
           ))}
           {count > EXAMPLES && <li class="dim">and more</li>}
         </ul>

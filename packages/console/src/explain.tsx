@@ -9,9 +9,10 @@ import { MISS_REASONS, type MissReason } from '../../../src/model/removal-reason
 import type { KeyExplanation } from '../../../src/requests/key-facts.ts'
 import { getJson, keyPath, viewLink } from './api.ts'
 import type { History } from './history.ts'
-import { absenceIcon, Facts } from './key-panel.tsx'
+import { absenceIcon, Facts } from './key-facts.tsx'
 import { DatabaseChoice, Icon, type MemberNumbers, Panel } from './parts.tsx'
 import { usePolling } from './polling.ts'
+import { shownName } from './shown-name.ts'
 import { shareColumn, Table } from './table.tsx'
 
 const INTERVAL_MS = 2000
@@ -112,7 +113,7 @@ function Explanation({ database, name, numbers }: Props): JSX.Element {
       <div class="verdict">
         <Icon name={absence === null ? 'ok' : absenceIcon(absence)} />
         <h2>
-          <code>{name}</code> {absence === null ? 'exists.' : 'does not exist.'}{' '}
+          <code>{shownName(name)}</code> {absence === null ? 'exists.' : 'does not exist.'}{' '}
           {absence?.reason != null && `${REASON_NAMES[absence.reason]} at ${clock(absence.ms)} UTC.`}
         </h2>
         <p>

@@ -1,10 +1,9 @@
 /**
- * JSON for display and editing. Numbers stay as they were written, and properties keep their order.
+ * JSON for display. Numbers stay as they were written, and properties keep their order.
  * `JSON.parse` would round an ID such as 12345678901234567890. The input must be valid JSON.
  */
 
 const SCALAR = /"(?:[^"\\]|\\.)*"|[^\s,:[\]{}]+/g
-const TOKEN = /"(?:[^"\\]|\\.)*"|\[\s*\]|\{\s*\}|[,:[\]{}]|\s+/g
 
 /**
  * Parsed JSON in which each scalar and each property name is its source text. Names and strings
@@ -43,19 +42,4 @@ export function firstItems(start: string): string | null {
     else if (token === ',' && depth === 1) end = index
   }
   return end === 0 ? null : start.slice(0, end) + (start.trimStart().startsWith('[') ? ']' : '}')
-}
-
-/** Returns the JSON with line breaks and indentation. Only white space changes. */
-export function indented(json: string): string {
-  let depth = 0
-  const lineBreak = (by: number): string => {
-    depth += by
-    return `\n${'  '.repeat(depth)}`
-  }
-  return json.replace(TOKEN, (token) => {
-    if (token === '[' || token === '{') return token + lineBreak(1)
-    if (token === ']' || token === '}') return lineBreak(-1) + token
-    if (token === ',') return token + lineBreak(0)
-    return token === ':' ? ': ' : token.trim()
-  })
 }

@@ -3,20 +3,20 @@
  * the user edit or delete it.
  */
 import type { JSX } from 'preact'
-import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
-import { bytes, clock, span, whole } from '../../../src/lib/format.ts'
-import type { Absence, KeyExplanation } from '../../../src/requests/key-facts.ts'
+import { useCallback, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import type { KeyExplanation } from '../../../src/requests/key-facts.ts'
 import { type ApiError, getJson, keyPath, request } from './api.ts'
-import { indented } from './json-text.ts'
-import { Icon, type IconName, MemberName, type MemberNumbers } from './parts.tsx'
+import { mayDiscardDraft, useDraftGuard } from './draft-guard.ts'
+import { absenceIcon, Facts } from './key-facts.tsx'
+import { Icon, type MemberNumbers } from './parts.tsx'
+import { shownName } from './shown-name.ts'
 import { readGroups, type StreamGroup, StreamGroups } from './stream-groups.tsx'
-import { readStart, type ShownValue, TYPE_NAMES, ValueView } from './value.tsx'
+import { readStart, type ShownValue, ValueView } from './value.tsx'
 
-/**
- * Matches a tag that can be sent in the HTTP header `Cache-Tag`. Saving an edit must send the
- * value's tags again, so a value with any other tag cannot be edited.
- */
-const PLAIN_TAG = /^[!-+\--~]+$/
+/** The panel loads a key again this long after its expiry. */
+const AFTER_EXPIRY_MS = 250
+/** A timer with a longer delay fires at once. */
+const MAX_DELAY_MS = 2 ** 31 - 1
 
 interface Loaded {
   readonly name: string
@@ -29,21 +29,41 @@ interface Loaded {
   readonly groups?: readonly StreamGroup[]
 }
 
+interface Draft {
+  readonly text: string
+  /** The value at the start of the edit. Save replaces only this version. */
+  readonly base: ShownValue
+}
+
 interface KeyPanelProps {
   readonly database: number
   readonly name: string | null
   readonly numbers: MemberNumbers
   readonly mayWrite: boolean
   readonly onBack: () => void
+  readonly onLoaded: (name: string, value: KeyExplanation['value']) => void
   readonly onDeleted: () => void
 }
 
-export function KeyPanel({ database, name, numbers, mayWrite, onBack, onDeleted }: KeyPanelProps): JSX.Element {
+export function KeyPanel({
+  database,
+  name,
+  numbers,
+  mayWrite,
+  onBack,
+  onLoaded,
+  onDeleted,
+}: KeyPanelProps): JSX.Element {
   const [loaded, setLoaded] = useState<Loaded | null>(null)
   const [message, setMessage] = useState('')
-  const [draft, setDraft] = useState<string | null>(null)
+  const [draft, setDraft] = useState<Draft | null>(null)
+  const editor = useRef<HTMLTextAreaElement>(null)
   const latest = useRef(name)
   latest.current = name
+  const shown = loaded?.name === name ? loaded : null
+  const isEditing = draft !== null
+  useDraftGuard(isEditing && draft.text !== draft.base.text)
+  useLayoutEffect(() => editor.current?.focus(), [isEditing])
 
   const load = useCallback(
     async (wanted: string): Promise<void> => {
@@ -51,6 +71,7 @@ export function KeyPanel({ database, name, numbers, mayWrite, onBack, onDeleted 
       let failure = ''
       try {
         const facts = await getJson<KeyExplanation>(keyPath('/explain', database, wanted))
+        onLoaded(wanted, facts.value)
         // Set the result before reading the value, so that the key's description is shown even if
         // that read fails.
         result = { name: wanted, facts, heardMs: Date.now(), value: null }
@@ -67,14 +88,22 @@ export function KeyPanel({ database, name, numbers, mayWrite, onBack, onDeleted 
       setLoaded(result)
       setMessage(failure)
     },
-    [database],
+    [database, onLoaded],
   )
 
-  useEffect(() => {
+  useLayoutEffect(() => {
     setMessage('')
     setDraft(null)
     if (name !== null) void load(name)
   }, [name, load])
+
+  useEffect(() => {
+    const leftMs = shown?.facts.value?.expiresInMs
+    if (shown === null || leftMs == null || isEditing) return
+    const delayMs = Math.min(shown.heardMs + leftMs + AFTER_EXPIRY_MS - Date.now(), MAX_DELAY_MS)
+    const timer = setTimeout(() => void load(shown.name), Math.max(0, delayMs))
+    return () => clearTimeout(timer)
+  }, [shown, isEditing, load])
 
   if (name === null) {
     return (
@@ -83,54 +112,49 @@ export function KeyPanel({ database, name, numbers, mayWrite, onBack, onDeleted 
       </section>
     )
   }
-  const shown = loaded?.name === name ? loaded : null
-  /**
-   * Sends a request that modifies or deletes the key, and shows the error if the server refuses it.
-   */
-  const change = async (options: RequestInit, query: string, done: () => void): Promise<void> => {
-    try {
-      await request(keyPath('/v1', database, name) + query, {
-        ...options,
-        headers: { 'if-match': shown?.value?.tag ?? '*', ...options.headers },
-      })
-      setMessage('')
-      done()
-    } catch (error) {
-      const { status, message: reason } = error as ApiError
-      setMessage(
-        status === 412
-          ? 'Not changed: someone else has changed this key since you opened it.'
-          : `Not changed: ${reason}`,
-      )
-    }
-  }
   const reload = (): void => {
+    // The value from before the edit must not reappear while the new one loads.
+    if (isEditing) setLoaded(null)
     setDraft(null)
     void load(name)
   }
+  /** Sends a request that modifies or deletes the key, and shows what became of it. */
+  const change = async (options: RequestInit, query: string): Promise<void> => {
+    const path = (): string => keyPath('/v1', database, name)
+    try {
+      await request(path() + query, options).catch(async (error: ApiError) => {
+        if (error.status !== 412) throw error
+        // A browser repeats a request whose connection broke, so a Save can conflict with itself.
+        const current = await request(path())
+          .then((response) => readStart(response, 'string'))
+          .catch(() => null)
+        if (!current?.isComplete || current.text !== options.body) throw error
+      })
+      // If the user has opened another key in the meantime, `load` only updates the list.
+      if (latest.current !== name) void load(name)
+      else if (options.method === 'DELETE') onDeleted()
+      else reload()
+    } catch (error) {
+      setMessage((latest.current === name ? '' : `${shownName(name)}: `) + failureOf(error as ApiError))
+    }
+  }
   return (
     <section class="panel" aria-label="Key">
-      <div class="head">
+      <div class="head" onClickCapture={ignoreSecondClick}>
         <button type="button" class="btn back" aria-label="Back to the list" onClick={onBack}>
           ←
         </button>
-        <h2 class="keyname">{name}</h2>
-        {shown?.facts.value != null && (
-          <Actions
-            mayWrite={mayWrite}
-            shown={shown}
-            draft={draft}
-            setDraft={setDraft}
-            change={change}
-            reload={reload}
-            onDeleted={onDeleted}
-          />
+        <h2 class="keyname">{shownName(name)}</h2>
+        {draft !== null ? (
+          <DraftActions draft={draft} change={change} onCancel={() => setDraft(null)} />
+        ) : (
+          shown?.facts.value != null && <Actions mayWrite={mayWrite} shown={shown} onEdit={setDraft} change={change} />
         )}
       </div>
       {message !== '' && (
         <p class="pad bad" role="alert">
           {message}{' '}
-          <button type="button" class="link" onClick={reload}>
+          <button type="button" class="link" onClick={() => mayDiscardDraft() && reload()}>
             Reload the key
           </button>
         </p>
@@ -142,82 +166,78 @@ export function KeyPanel({ database, name, numbers, mayWrite, onBack, onDeleted 
       )}
       {shown !== null && <Facts facts={shown.facts} heardMs={shown.heardMs} numbers={numbers} />}
       {shown?.groups !== undefined && <StreamGroups groups={shown.groups} />}
-      {shown?.value != null && (
+      {draft !== null && (
         <div class="value">
-          {draft === null ? (
-            <ValueView value={shown.value} database={database} name={name} />
-          ) : (
-            <textarea
-              class="field"
-              aria-label="Value"
-              spellcheck={false}
-              value={draft}
-              onInput={(event) => setDraft(event.currentTarget.value)}
-            />
-          )}
+          <textarea
+            ref={editor}
+            class="field"
+            aria-label="Value"
+            spellcheck={false}
+            value={draft.text}
+            onInput={(event) => setDraft({ ...draft, text: event.currentTarget.value })}
+          />
+        </div>
+      )}
+      {draft === null && shown?.value != null && (
+        <div class="value">
+          <ValueView value={shown.value} database={database} name={name} />
         </div>
       )}
     </section>
   )
 }
 
+function failureOf({ status, message, isOutcomeUnknown }: ApiError): string {
+  if (isOutcomeUnknown) return `The outcome is unknown. ${message}`
+  if (status === 412) return 'Not changed: someone else has changed this key since you opened it, or it has expired.'
+  return `Not changed: ${message}`
+}
+
+type Change = (options: RequestInit, query: string) => Promise<void>
+
+interface DraftActionsProps {
+  readonly draft: Draft
+  readonly change: Change
+  readonly onCancel: () => void
+}
+
+function DraftActions({ draft: { text, base }, change, onCancel }: DraftActionsProps): JSX.Element {
+  const isJson = base.kind === 'json'
+  const isValid = !isJson || isJsonText(text)
+  const headers = { 'content-type': isJson ? 'application/json' : 'text/plain', 'if-match': base.tag ?? '*' }
+  const save = (): void => void change({ method: 'PUT', body: text, headers }, '&keep=ttl,tags')
+  return (
+    <div class="actions">
+      {!isValid && <span class="bad">This is not valid JSON yet.</span>}
+      <button type="button" class="btn" onClick={onCancel}>
+        Cancel
+      </button>
+      <button type="button" class="btn main" disabled={!isValid} onClick={save}>
+        Save
+      </button>
+    </div>
+  )
+}
+
 interface ActionsProps {
   readonly mayWrite: boolean
   readonly shown: Loaded
-  readonly draft: string | null
-  readonly setDraft: (draft: string | null) => void
-  readonly change: (options: RequestInit, query: string, done: () => void) => Promise<void>
-  readonly reload: () => void
-  readonly onDeleted: () => void
+  readonly onEdit: (draft: Draft) => void
+  readonly change: Change
 }
 
-function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }: ActionsProps): JSX.Element {
+/** Delete and Set TTL apply to any version, so they work on a key that keeps changing. */
+function Actions({ mayWrite, shown: { name, facts, value }, onEdit, change }: ActionsProps): JSX.Element {
   const deletion = useRef<HTMLDialogElement>(null)
   const expiry = useRef<HTMLDialogElement>(null)
-  const { name, facts, heardMs, value } = shown
-  const tags = facts.value?.tags ?? []
   if (!mayWrite) return <span class="dim">Read-only: you have no write permission.</span>
-  if (draft !== null) {
-    const isJson = value?.kind === 'json'
-    const isValid = !isJson || isJsonText(draft)
-    const left = facts.value?.expiresInMs
-    const save = (): void => {
-      const headers = {
-        'content-type': isJson ? 'application/json' : 'text/plain',
-        ...(tags.length > 0 && { 'cache-tag': tags.join() }),
-      }
-      void change(
-        { method: 'PUT', body: draft, headers },
-        left == null ? '' : `&ttl=${Math.max(1, Math.round(heardMs + left - Date.now()))}ms`,
-        reload,
-      )
-    }
-    return (
-      <div class="actions">
-        {!isValid && <span class="bad">This is not valid JSON yet.</span>}
-        <button type="button" class="btn" onClick={() => setDraft(null)}>
-          Cancel
-        </button>
-        <button type="button" class="btn main" disabled={!isValid} onClick={save}>
-          Save
-        </button>
-      </div>
-    )
-  }
-  // A string with a carriage return is not editable, because a text area would replace that
-  // character.
-  const isEditable =
-    value?.isComplete === true &&
-    value.text !== null &&
-    (facts.value?.type === 'json' || (facts.value?.type === 'string' && !value.text.includes('\r')))
+  const base = facts.value?.type === 'json' || facts.value?.type === 'string' ? value : null
+  const obstacle = base === null ? null : whyNotEditable(base)
   return (
     <div class="actions">
-      {isEditable && tags.every((tag) => PLAIN_TAG.test(tag)) && (
-        <button
-          type="button"
-          class="btn"
-          onClick={() => setDraft(value?.kind === 'json' ? indented(value.text ?? '') : (value?.text ?? ''))}
-        >
+      {obstacle !== null && <span class="dim">Not editable: {obstacle}.</span>}
+      {base !== null && obstacle === null && (
+        <button type="button" class="btn" onClick={() => onEdit({ text: base.text ?? '', base })}>
           Edit
         </button>
       )}
@@ -230,17 +250,13 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
       <dialog ref={deletion} aria-label="Delete this key?">
         <form method="dialog">
           <h2>Delete this key?</h2>
-          <p class="mono">{name}</p>
+          <p class="mono">{shownName(name)}</p>
           <p>This cannot be undone.</p>
           <div class="actions">
             <button type="submit" class="btn">
               Cancel
             </button>
-            <button
-              type="submit"
-              class="btn danger main"
-              onClick={() => void change({ method: 'DELETE' }, '', onDeleted)}
-            >
+            <button type="submit" class="btn danger main" onClick={() => void change({ method: 'DELETE' }, '')}>
               Delete
             </button>
           </div>
@@ -251,7 +267,7 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
           method="dialog"
           onSubmit={(event) => {
             const ttl = String(new FormData(event.currentTarget).get('ttl')).trim()
-            void change({ method: 'PATCH' }, `&ttl=${encodeURIComponent(ttl === '' ? 'none' : ttl)}`, reload)
+            void change({ method: 'PATCH' }, `&ttl=${encodeURIComponent(ttl === '' ? 'none' : ttl)}`)
           }}
         >
           <h2>Set TTL</h2>
@@ -274,96 +290,19 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
   )
 }
 
-/**
- * Returns the icon for a missing key. The icon is a warning if the cache removed the key on its
- * own, without a request from a client.
- */
-export function absenceIcon({ reason }: Absence): IconName {
-  return reason === 'evicted' || reason === 'lost' || reason === 'conflict' ? 'warn' : 'gone'
+/** Returns why a string or JSON cannot be edited, or `null` if it can. */
+function whyNotEditable({ isComplete, text }: ShownValue): string | null {
+  if (!isComplete) return 'it is over 64 KiB'
+  if (text === null) return 'it is not UTF-8'
+  // A text area would replace this character.
+  return text.includes('\r') ? 'it has a carriage return' : null
 }
 
-interface FactsProps {
-  readonly facts: KeyExplanation
-  readonly heardMs: number
-  readonly numbers: MemberNumbers
-}
-
-export function Facts({ facts, heardMs, numbers }: FactsProps): JSX.Element {
-  const { slot, primary, replicas, value } = facts
-  const nowMs = Date.now()
-  return (
-    <dl class="facts">
-      {value !== null && (
-        <>
-          <div>
-            <dt>Expires</dt>
-            <dd>
-              {value.expiresInMs === null ? 'never' : `in ${span(heardMs + value.expiresInMs - nowMs)}`}
-              <small>
-                {value.expiresInMs === null ? 'it has no TTL' : `at ${clock(heardMs + value.expiresInMs)} UTC`}
-              </small>
-            </dd>
-          </div>
-          <div>
-            <dt>Value</dt>
-            <dd>
-              {TYPE_NAMES[value.type]}, {bytes(value.bytes)}
-              <small>{bytes(value.memoryBytes)} in memory</small>
-            </dd>
-          </div>
-          <div>
-            <dt>Written</dt>
-            <dd>
-              {span(nowMs - value.writtenMs)} ago
-              <small>
-                at {clock(value.writtenMs)} UTC by {value.writer}
-              </small>
-            </dd>
-          </div>
-          <div>
-            <dt>Last access</dt>
-            <dd>
-              {span(value.idleMs + nowMs - heardMs)} ago
-              <small>read or write</small>
-            </dd>
-          </div>
-          <div>
-            <dt>Version</dt>
-            <dd class="mono">{value.version}</dd>
-          </div>
-          {value.tags.length > 0 && (
-            <div>
-              <dt>Tags</dt>
-              <dd class="mono">{value.tags.join(', ')}</dd>
-            </div>
-          )}
-        </>
-      )}
-      <div>
-        <dt>Primary</dt>
-        <dd>
-          {primary === null ? <span class="bad">none</span> : <MemberName name={primary} numbers={numbers} />}
-          <small>slot {whole(slot)}</small>
-        </dd>
-      </div>
-      <div>
-        <dt>{replicas.length > 1 ? 'Replicas' : 'Replica'}</dt>
-        <dd>
-          {replicas.length === 0 && <span class="dim">none</span>}
-          {replicas.map(({ name, inSync }) => (
-            <span key={name} class="replica">
-              <MemberName name={name} numbers={numbers} />
-              {!inSync && (
-                <span class="warn">
-                  <Icon name="warn" /> copying
-                </span>
-              )}
-            </span>
-          ))}
-        </dd>
-      </div>
-    </dl>
-  )
+/** Stops the second click of a double click, which would hit the button that the first revealed. */
+function ignoreSecondClick(event: MouseEvent): void {
+  if (event.detail < 2 || !(event.target instanceof HTMLButtonElement)) return
+  event.preventDefault()
+  event.stopPropagation()
 }
 
 function isJsonText(text: string): boolean {

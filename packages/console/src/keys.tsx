@@ -6,13 +6,15 @@ import type { JSX } from 'preact'
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 import { span, whole } from '../../../src/lib/format.ts'
 import { countOf, listOf } from '../../../src/lib/words.ts'
-import type { KeyList } from '../../../src/requests/key-facts.ts'
+import type { KeyExplanation, KeyList, ListedKey } from '../../../src/requests/key-facts.ts'
 import { type ApiError, getJson, viewLink } from './api.ts'
 import { DeleteAll } from './delete-all.tsx'
+import { mayDiscardDraft } from './draft-guard.ts'
 import { useShortcuts } from './help.tsx'
 import { KeyPanel } from './key-panel.tsx'
 import { NewKey } from './new-key.tsx'
 import { DatabaseChoice, type MemberNumbers, Switch } from './parts.tsx'
+import { shownName } from './shown-name.ts'
 import { TYPE_NAMES } from './value.tsx'
 
 /** A search starts when the user has stopped typing for this long. */
@@ -20,11 +22,19 @@ const PAUSE_MS = 150
 
 type Match = 'prefix' | 'suffix'
 
+interface Row extends ListedKey {
+  /** The time from which `expiresInMs` counts, by the browser's `Date.now()`. */
+  readonly heardMs: number
+  /** True if the panel has found that the key no longer exists. */
+  readonly isGone?: boolean
+}
+
 /**
  * A list of keys, together with the search text that produced it. The user may have typed a newer
  * search text in the meantime.
  */
 interface Found extends KeyList {
+  readonly keys: readonly Row[]
   readonly text: string
   readonly match: Match
 }
@@ -40,18 +50,27 @@ const NOTHING: Found = {
   databases: [],
 }
 
-/** Renders the Keys view. `argument` is the initial search text. */
-export function KeysView({
+interface KeysProps {
+  readonly database: number
+  /** The initial search text. */
+  readonly argument: string
+  readonly numbers: MemberNumbers
+}
+
+/** Renders the Keys view. A change of database keeps the search, and resets everything else. */
+export function KeysView(props: KeysProps): JSX.Element {
+  const [match, setMatch] = useState<Match>('prefix')
+  return <DatabaseKeys key={props.database} {...props} match={match} setMatch={setMatch} />
+}
+
+function DatabaseKeys({
   database,
   argument,
   numbers,
-}: {
-  readonly database: number
-  readonly argument: string
-  readonly numbers: MemberNumbers
-}): JSX.Element {
+  match,
+  setMatch,
+}: KeysProps & { readonly match: Match; readonly setMatch: (match: Match) => void }): JSX.Element {
   const [text, setText] = useState(argument)
-  const [match, setMatch] = useState<Match>('prefix')
   const [found, setFound] = useState<Found>(NOTHING)
   const [error, setError] = useState<string | null>(null)
   const [selected, setSelected] = useState<string | null>(null)
@@ -64,7 +83,7 @@ export function KeysView({
   useEffect(() => setText(argument), [argument])
 
   const load = useCallback(
-    async (wanted: string, by: Match, earlier: KeyList | null): Promise<void> => {
+    async (wanted: string, by: Match, earlier: Found | null): Promise<void> => {
       const number = ++search.current
       const parameters = new URLSearchParams({
         database: String(database),
@@ -81,7 +100,7 @@ export function KeysView({
           databases: (earlier ?? part).databases,
           text: wanted,
           match: by,
-          keys: [...before, ...part.keys],
+          keys: [...before, ...part.keys.map((key) => ({ ...key, heardMs: Date.now() }))],
           count: before.length + part.count,
         })
         setError(null)
@@ -97,11 +116,23 @@ export function KeysView({
     return () => clearTimeout(timer)
   }, [text, match, load])
 
+  const updateRow = useCallback((name: string, value: KeyExplanation['value']): void => {
+    const news =
+      value === null
+        ? { isGone: true }
+        : { isGone: false, type: value.type, expiresInMs: value.expiresInMs, heardMs: Date.now() }
+    setFound((last) => ({ ...last, keys: last.keys.map((row) => (row.key === name ? { ...row, ...news } : row)) }))
+  }, [])
+  /** Returns false if the user prefers to keep editing the selected key. */
+  const select = (key: string | null): boolean => {
+    if (key !== selected && !mayDiscardDraft()) return false
+    setSelected(key)
+    return true
+  }
   const step = (by: number): void => {
     const at = found.keys.findIndex(({ key }) => key === selected)
     const next = found.keys[Math.max(0, at + by)]
-    if (next === undefined) return
-    setSelected(next.key)
+    if (next === undefined || !select(next.key)) return
     list.current?.children[found.keys.indexOf(next)]?.scrollIntoView({ block: 'nearest' })
   }
   useShortcuts({
@@ -109,8 +140,7 @@ export function KeysView({
     k: () => step(-1),
   })
   const open = (key: string): void => {
-    setSelected(key)
-    setIsOpen(true)
+    if (select(key)) setIsOpen(true)
   }
   const moved = (event: KeyboardEvent): void => {
     if (event.key === 'Enter') {
@@ -126,14 +156,15 @@ export function KeysView({
    * again.
    */
   const deleted = (): void => {
-    setIsOpen(false)
-    setSelected(null)
+    if (select(null)) setIsOpen(false)
     void load(text, match, null)
   }
   const created = (key: string): void => {
-    open(key)
-    setCreations(creations + 1)
     void load(text, match, null)
+    if (!mayDiscardDraft()) return
+    setSelected(key)
+    setIsOpen(true)
+    setCreations(creations + 1)
   }
   const isCurrent = error === null && found.text === text && found.match === match
   const total = `${found.isComplete ? '' : 'more than '}${whole(found.count)}`
@@ -184,6 +215,8 @@ export function KeysView({
                     Search again
                   </button>
                 </span>
+              ) : found === NOTHING ? (
+                <span class="dim">Loading.</span>
               ) : (
                 <>
                   <b>
@@ -192,7 +225,7 @@ export function KeysView({
                   {found.text !== '' && (
                     <>
                       {' '}
-                      {found.match === 'prefix' ? 'starting' : 'ending'} with <code>{found.text}</code>
+                      {found.match === 'prefix' ? 'starting' : 'ending'} with <code>{shownName(found.text)}</code>
                     </>
                   )}
                 </>
@@ -213,14 +246,12 @@ export function KeysView({
             <span class="num">Expires</span>
           </div>
           <div class="list" ref={list} role="listbox" aria-label="Keys" tabIndex={0} onKeyDown={moved}>
-            {found.keys.map(({ key, type, expiresInMs }) => (
+            {found.keys.map(({ key, type, ...expiry }) => (
               // biome-ignore lint/a11y/useKeyWithClickEvents: the list handles the keyboard
               <div key={key} role="option" tabIndex={-1} aria-selected={key === selected} onClick={() => open(key)}>
                 <Matched name={key} text={found.text} match={found.match} />
                 <span class="dim">{TYPE_NAMES[type]}</span>
-                <span class={`num ${expiresInMs === null ? 'dim' : ''}`}>
-                  {expiresInMs === null ? 'never' : span(expiresInMs)}
-                </span>
+                <Expiry {...expiry} />
               </div>
             ))}
           </div>
@@ -237,11 +268,18 @@ export function KeysView({
           numbers={numbers}
           mayWrite={found.mayWrite}
           onBack={() => setIsOpen(false)}
+          onLoaded={updateRow}
           onDeleted={deleted}
         />
       </div>
     </>
   )
+}
+
+function Expiry({ expiresInMs, heardMs, isGone }: Omit<Row, 'key' | 'type'>): JSX.Element {
+  if (isGone || expiresInMs === null) return <span class="num dim">{isGone ? 'gone' : 'never'}</span>
+  const leftMs = heardMs + expiresInMs - Date.now()
+  return <span class="num">{leftMs > 0 ? span(leftMs) : 'due'}</span>
 }
 
 /** The name of a key, with the text that was searched for in bold. */
@@ -254,6 +292,8 @@ function Matched({
   readonly text: string
   readonly match: Match
 }): JSX.Element {
+  const shown = shownName(name)
+  if (shown !== name) return <code title={shown}>{shown}</code>
   const at = match === 'prefix' ? text.length : name.length - text.length
   const [before, after] = [name.slice(0, at), name.slice(at)]
   return (

@@ -7,7 +7,8 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { clock } from '../../../src/lib/format.ts'
 import { durationOf } from '../../../src/lib/words.ts'
 import type { Overview } from '../../../src/observability/overview/overview-types.ts'
-import { type ApiError, getJson, viewLink } from './api.ts'
+import { type ApiError, getJson, getJsonWithLogin, viewLink } from './api.ts'
+import { mayDiscardDraft } from './draft-guard.ts'
 import { ExplainView } from './explain.tsx'
 import { Help, useShortcuts } from './help.tsx'
 import { History } from './history.ts'
@@ -30,8 +31,12 @@ const VIEWS = { overview: 'Overview', keys: 'Keys', top: 'Top', explain: 'Explai
 type View = keyof typeof VIEWS
 
 /** Parses the fragment of the page's URL, which `viewLink` has built. */
-function addressed(): { readonly view: View; readonly database: number; readonly argument: string } {
-  const [, name = '', digits = '0', rest = ''] = /^#(\w*)(?::(\d+))?\/?(.*)/s.exec(location.hash) ?? []
+function addressed(hash: string = location.hash): {
+  readonly view: View
+  readonly database: number
+  readonly argument: string
+} {
+  const [, name = '', digits = '0', rest = ''] = /^#(\w*)(?::(\d+))?\/?(.*)/s.exec(hash) ?? []
   return {
     view: Object.hasOwn(VIEWS, name) ? (name as View) : 'overview',
     database: Number(digits) < DATABASES ? Number(digits) : 0,
@@ -53,22 +58,30 @@ function decoded(text: string): string {
 
 function Console(): JSX.Element {
   const history = useRef(new History()).current
+  const isConnected = useRef(false)
   const load = async (): Promise<Overview> => {
-    const loaded = await getJson<Overview>(
-      `/console/overview?after=${history.knownStep}`,
-      history.knownStep === 0 ? undefined : TIMEOUT_MS,
-    )
+    const path = `/console/overview?after=${history.knownStep}`
+    // The first request may need a login. So may one after a failure: the password can change.
+    const loading = isConnected.current ? getJson<Overview>(path, TIMEOUT_MS) : getJsonWithLogin<Overview>(path)
+    isConnected.current = false
+    const loaded = await loading
+    isConnected.current = true
     history.add(loaded)
     return loaded
   }
   const { value: overview, error, heardMs } = usePolling(load, INTERVAL_MS)
   const numbers = new MemberNumbers(overview?.members.map(({ name }) => name) ?? [])
-  const [{ view, database, argument }, setAddress] = useState(addressed)
+  const [{ view, database, argument }, setAddress] = useState(() => addressed())
   const [byMember, setByMember] = useState(false)
   const [theme, setTheme] = useTheme()
   const help = useRef<HTMLDialogElement>(null)
   useEffect(() => {
-    const changed = (): void => setAddress(addressed())
+    const changed = ({ oldURL }: HashChangeEvent): void => {
+      const [last, next] = [addressed(new URL(oldURL).hash), addressed()]
+      const isLeaving = last.view !== next.view || last.database !== next.database
+      if (isLeaving && !mayDiscardDraft()) window.history.replaceState(null, '', oldURL)
+      setAddress(addressed())
+    }
     addEventListener('hashchange', changed)
     return () => removeEventListener('hashchange', changed)
   }, [])
@@ -139,7 +152,7 @@ function Console(): JSX.Element {
         {overview === null && error === null ? (
           <p class="dim">Loading.</p>
         ) : view === 'keys' ? (
-          <KeysView key={database} database={database} argument={argument} numbers={numbers} />
+          <KeysView database={database} argument={argument} numbers={numbers} />
         ) : view === 'top' ? (
           <TopView numbers={numbers} />
         ) : view === 'explain' ? (

@@ -24,8 +24,9 @@ export function NewKey({ database, onCreated }: NewKeyProps): JSX.Element {
       dialog.current?.close()
       onCreated(key)
     } catch (failure) {
-      const { status, message } = failure as ApiError
-      setError(status === 412 ? 'This key already exists.' : message)
+      const { status, message, isOutcomeUnknown } = failure as ApiError
+      if (isOutcomeUnknown) setError(`The outcome is unknown: search for the key. ${message}`)
+      else setError(status === 412 ? 'This key already exists.' : message)
     }
   }
   const open = (): void => {

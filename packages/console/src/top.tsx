@@ -12,6 +12,7 @@ import { REASON_NAMES } from './explain.tsx'
 import { Icon, MemberName, type MemberNumbers, Panel, PROTOCOL_NAMES, Switch } from './parts.tsx'
 import { usePolling } from './polling.ts'
 import { Refused } from './refused.tsx'
+import { shownName } from './shown-name.ts'
 import { type Column, shareColumn, Table } from './table.tsx'
 
 const INTERVAL_MS = 2000
@@ -276,10 +277,11 @@ function memberColumn(numbers: MemberNumbers): Column<{ readonly member: string 
  * link, because the other views need the exact name.
  */
 function NameLink({ view, name, database }: Named & { readonly view: string }): JSX.Element {
+  const shown = name === '' ? '' : shownName(name)
   return (
     <>
       <code title={name}>
-        {name !== '' && !/\ufffd|…$/.test(name) ? <a href={viewLink(view, database, name)}>{name}</a> : name}
+        {name !== '' && !/\ufffd|…$/.test(name) ? <a href={viewLink(view, database, name)}>{shown}</a> : shown}
       </code>
       {database !== 0 && <span class="dim"> in database {database}</span>}
     </>

@@ -8,6 +8,7 @@ import { bytes, whole } from '../../../src/lib/format.ts'
 import type { ShownType } from '../../../src/requests/key-facts.ts'
 import { keyPath, urlOf } from './api.ts'
 import { firstItems, type SourceTree, sourceTree, streamByIds } from './json-text.ts'
+import { shownName } from './shown-name.ts'
 
 const MAX_BYTES = 64 * 1024
 const HEX_BYTES = 512
@@ -46,7 +47,7 @@ export async function readStart(response: Response, type: ShownType): Promise<Sh
   const start = new Uint8Array(MAX_BYTES)
   let length = 0
   let isComplete = false
-  while (!isComplete && length < MAX_BYTES) {
+  while (!isComplete && length <= MAX_BYTES) {
     const { done, value } = await reader.read()
     if (done) isComplete = true
     else {
@@ -54,7 +55,6 @@ export async function readStart(response: Response, type: ShownType): Promise<Sh
       length += value.length
     }
   }
-  if (length > MAX_BYTES) isComplete = false
   void reader.cancel()
   const read = start.subarray(0, Math.min(length, MAX_BYTES))
   const text = decode(read, isComplete)
@@ -123,7 +123,7 @@ function Tree({ value, name, rows = OPEN_ROWS }: TreeProps): JSX.Element {
   const first = Math.min(items.length, PART)
   // The items of a collapsed object or array are not rendered until it is opened.
   const [shown, setShown] = useState(first <= rows ? PART : 0)
-  const label = name === undefined ? null : <span class="k">{name}: </span>
+  const label = name === undefined ? null : <span class="k">{shownName(name)}: </span>
   if (typeof value === 'string') {
     return (
       <>

@@ -1,0 +1,305 @@
+/**
+ * The web console in a real browser: it changes only what the user has asked for, and says what has
+ * happened. Without Chromium, the tests are skipped.
+ */
+
+import { once } from 'node:events'
+import { createServer, request, type Server, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { KeyExplanation } from '../../src/requests/key-facts.ts'
+import { Browser, NO_BROWSER } from '../support/browser.ts'
+import { call } from '../support/http-client.ts'
+import { kill, type LoneMember, startLoneMember } from '../support/lone-member.ts'
+import { Processes, setPairs } from '../support/processes.ts'
+import { RawClient } from '../support/raw-resp.ts'
+import { skipIf } from '../support/skip.ts'
+import { until } from '../support/until.ts'
+
+const test = skipIf(NO_BROWSER, suite('integration: console changes'))
+
+const EDIT = '.head > .actions > .btn:first-child'
+const SAVE = '.head > .actions > .main'
+
+let member: LoneMember
+let browser: Browser
+let proxy: Server
+/** If set, the proxy calls it instead of passing on the response to a change. */
+let spoil: ((response: ServerResponse) => void) | null = null
+
+const stored = async (key: string): Promise<string> => (await call(member.ports.http, `/v1/${key}`)).text
+const text = async (selector: string): Promise<string> => (await browser.texts(selector)).join()
+const appears = (selector: string): Promise<void> => browser.until(`document.querySelector('${selector}') !== null`)
+const explained = async (key: string): Promise<KeyExplanation['value']> =>
+  (JSON.parse((await call(member.ports.http, `/explain/${key}`)).text) as KeyExplanation).value
+
+async function put(key: string, body: string, type = 'text/plain'): Promise<void> {
+  await call(member.ports.http, `/v1/${key}`, { method: 'PUT', body, headers: { 'content-type': type } })
+}
+
+async function openKey(prefix: string): Promise<void> {
+  browser.agrees = true
+  await browser.open('about:blank')
+  await browser.open(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}/console#keys/${prefix}`)
+  await browser.click('.list div')
+  await appears('.value')
+}
+
+async function edit(value: string): Promise<void> {
+  await browser.click(EDIT)
+  await browser.type('textarea', value)
+}
+
+async function setTtl(ttl: string): Promise<void> {
+  await browser.click('.head > .actions > .btn:nth-last-of-type(2)')
+  await browser.type('[name=ttl]', ttl)
+  await browser.press('Enter')
+}
+
+async function remove(): Promise<void> {
+  await browser.click('.head > .actions > .danger')
+  await browser.click('dialog[open] .main')
+}
+
+test.before(async () => {
+  member = await startLoneMember()
+  browser = await Browser.start()
+  proxy = createServer((incoming, outgoing) => {
+    const { method, url: path, headers } = incoming
+    const forwarded = request({ host: '127.0.0.1', port: member.ports.http, method, path, headers }, (response) => {
+      if (spoil === null || method === 'GET') {
+        response.pipe(outgoing.writeHead(response.statusCode as number, response.headers))
+      } else {
+        response.resume()
+        spoil(outgoing)
+      }
+    })
+    incoming.pipe(forwarded).on('error', () => outgoing.destroy())
+  })
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+})
+
+test.after(async () => {
+  await browser?.close()
+  proxy?.close()
+  await kill(member)
+})
+
+test('a login prompt outlasts every timeout, also after the password has changed', async () => {
+  const own = await Browser.start()
+  let closed = await startLoneMember({ env: { JACKDAW_PASSWORD: 'first' } })
+  const { http } = closed.ports
+  try {
+    const prompts = await own.holdLogins()
+    await own.prepare(`window.limits = []
+      AbortSignal.timeout = () => limits[limits.push(new AbortController()) - 1].signal
+      const realFetch = fetch
+      window.fetch = (...parts) => (window.latest = realFetch(...parts))`)
+    await own.open(`http://127.0.0.1:${http}/console`)
+    const logInLate = async (count: number, password: string): Promise<void> => {
+      await until(() => prompts.length === count)
+      await own.evaluate('limits.forEach((limit) => limit.abort())')
+      assert.is(await own.evaluate('Promise.race([latest, "waiting"]).catch(String)'), 'waiting')
+      await prompts.at(-1)?.('default', password)
+      await own.until('document.querySelector("h1")?.innerText === "Every key is served."')
+      assert.is(prompts.length, count)
+    }
+    await logInLate(1, 'first')
+    await kill(closed)
+    await own.until('document.querySelector("h1").innerText.startsWith("No connection")')
+    closed = await startLoneMember({ env: { JACKDAW_PASSWORD: 'second' }, options: { 'http-port': http } })
+    await logInLate(2, 'second')
+  } finally {
+    await own.close()
+    await kill(closed)
+  }
+})
+
+test('Save keeps the white space of JSON', async () => {
+  for (const json of [JSON.stringify(Array(4000).fill({ a: 1, b: 2 })), '{ "a":\t[1,\n 2] }']) {
+    await put('json', json, 'application/json')
+    await openKey('json')
+    await browser.click(EDIT)
+    await browser.click(SAVE)
+    await appears('.tree')
+    assert.ok((await stored('json')) === json)
+  }
+})
+
+test('a change whose response is lost has an unknown outcome', async () => {
+  const save = async (): Promise<void> => {
+    await edit('new')
+    await browser.click(SAVE)
+  }
+  const cut = (response: ServerResponse): void =>
+    void response.socket?.end('HTTP/1.1 2\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n')
+  const gateway = (response: ServerResponse): void => void response.writeHead(503).end()
+  for (spoil of [cut, gateway]) {
+    for (const change of [save, () => setTtl('1h'), remove]) {
+      await put('lost', 'old')
+      await openKey('lost')
+      await change()
+      await appears('[role=alert]')
+      assert.match(await text('[role=alert]'), /^The outcome is unknown.*Reload the key$/)
+    }
+  }
+  await browser.click('.new')
+  await appears('dialog[open]')
+  await browser.type('[name=key]', 'lost')
+  await browser.press('Enter')
+  await browser.until('document.querySelector("dialog[open] .bad").innerText !== ""')
+  spoil = null
+  assert.match(await text('dialog[open] .bad'), 'The outcome is unknown')
+})
+
+test('a Save that the browser repeats on a new connection is no conflict', async () => {
+  await put('twice', 'old')
+  await openKey('twice')
+  await edit('new')
+  spoil = (response) => {
+    spoil = null
+    response.destroy()
+  }
+  await browser.click(SAVE)
+  await appears('[role=alert], .value pre')
+  assert.equal(await browser.texts('[role=alert], .value pre'), ['new'])
+})
+
+test('a key that has changed since it was opened gets a TTL, and is deleted', async () => {
+  await put('counter', '1')
+  await openKey('counter')
+  await put('counter', '2')
+  await setTtl('1h')
+  await browser.until('document.querySelector("[role=alert]") || document.querySelector(".value").innerText === "2"')
+  assert.type((await explained('counter'))?.expiresInMs, 'number')
+  await put('counter', '3')
+  await remove()
+  await browser.until('document.querySelector("[role=alert]") || !document.querySelector(".value")')
+  assert.is(await explained('counter'), null)
+})
+
+test('names that differ only in white space look different', async () => {
+  const names = ['w:a  b', 'w:a b', 'w:a b ', 'w:a\u00a0b']
+  const pairs = Object.fromEntries(names.map((name) => [name, { 'x ': 'a  b' }]))
+  await setPairs(`http://127.0.0.1:${member.ports.http}`, pairs)
+  await openKey('w:')
+  const shown = ['"w:a  b"', 'w:a b', '"w:a b "', '"w:a\\u00a0b"']
+  assert.equal(await browser.texts('.list code'), shown)
+  assert.equal(await browser.texts('.keyname, .tree li'), ['"w:a  b"', '"x ": "a  b"'])
+  await browser.click('.head > .actions > .danger')
+  assert.equal(await browser.texts('dialog[open] .mono'), ['"w:a  b"'])
+  await browser.press('Escape')
+  await browser.click('.found > .danger')
+  assert.equal(await browser.texts('dialog[open] li'), shown)
+})
+
+test('the list and the panel agree about a new TTL, and about an expiry', async () => {
+  await put('brief', 'value')
+  await openKey('brief')
+  await setTtl('84h')
+  await browser.until('document.querySelector(".facts").innerText.includes("in 3 days")')
+  assert.is(await text('.list .num'), '3 days')
+  assert.match(await text('.facts'), /at \d{4}-\d\d-\d\d [\d:]+ UTC/)
+  await setTtl('1s')
+  await appears('.absent')
+  assert.equal(await browser.texts('.list .num, .value, .head .actions'), ['gone'])
+})
+
+test('Edit takes the keyboard, and a draft is discarded only after a question', async () => {
+  await put('draft:1', 'one')
+  await put('draft:2', 'two')
+  await openKey('draft:')
+  browser.questions.length = 0
+  await browser.click(EDIT)
+  await browser.until('document.activeElement.matches("textarea")')
+  await browser.press('1')
+  browser.agrees = false
+  for (const [i, selector] of ['.list div:last-child', 'a[href="#top"]'].entries()) {
+    await browser.click(selector)
+    await until(() => browser.questions.length === i + 1)
+  }
+  await browser.until('location.hash === "#keys/draft:"')
+  assert.match((await browser.evaluate('document.querySelector("textarea").value')) as string, /^(1one|one1)$/)
+  browser.agrees = true
+  await browser.click('.list div:last-child')
+  await browser.until('document.querySelector(".value pre")?.innerText === "two"')
+  await browser.click('a[href="#top"]')
+  await browser.until('document.querySelector(".list") === null')
+  assert.is(browser.questions.length, 3)
+})
+
+test('the second click of a double click does not reach the button that has appeared', async () => {
+  await put('double', 'value')
+  await openKey('double')
+  await browser.evaluate(
+    'document.querySelector(".head .danger").dispatchEvent(new MouseEvent("click", { detail: 2, bubbles: true }))',
+  )
+  assert.equal(await browser.texts('dialog[open]'), [])
+})
+
+test('a value of 64 KiB can be edited, and other values say why not', async () => {
+  for (const [value, expected] of [
+    ['x'.repeat(65_536), /^Edit/],
+    ['x'.repeat(65_537), /over 64 KiB/],
+    ['a\r\nb', /carriage return/],
+  ] as const) {
+    await put('size', value)
+    await openKey('size')
+    assert.match(await text('.head > .actions'), expected)
+  }
+})
+
+test('a suffix search stays one in another database', async () => {
+  await put('suffix', 'value')
+  await openKey('suffix')
+  await browser.click('.seg button:last-child')
+  await browser.evaluate('location.hash = "#keys:1/suffix"')
+  await browser.until('document.querySelector(".found").innerText.startsWith("0 keys")')
+  assert.match(await text('.found'), 'ending with')
+})
+
+test('Delete all says which keys it leaves', async () => {
+  await put('bytes:a', 'value')
+  const redis = await RawClient.connect({ host: '127.0.0.1', port: member.ports.resp })
+  await redis.ask('SET', Buffer.from('bytes:\xff', 'latin1'), 'value')
+  redis.close()
+  await openKey('bytes:')
+  await browser.click('.found > .danger')
+  await browser.click('dialog[open] .main')
+  await browser.until('document.querySelector(".list div") === null')
+  assert.match(await text('dialog[open] [role=status]'), /1 key .*not UTF-8/)
+})
+
+test('the errors in the chart are a part of its requests', async () => {
+  await browser.open(`http://127.0.0.1:${member.ports.http}/console`)
+  let rates: number[] = []
+  await until(async () => {
+    // A lone member has no replica that could confirm these writes.
+    for (let i = 0; i < 10; i++) await call(member.ports.http, '/set?ack=replica', { body: '{"refused":1}' })
+    const [shown = ''] = await browser.texts('.chart .v')
+    rates = (shown.replaceAll(',', '').match(/\d+/g) ?? []).map(Number)
+    return (rates[1] ?? 0) >= 20
+  })
+  assert.ok((rates[0] as number) >= (rates[1] as number), `requests and errors: ${rates}`)
+})
+
+test('the headline says that keys were lost', async () => {
+  const cluster = new Processes(['a', 'b', 'c'])
+  try {
+    await cluster.startAll()
+    const url = cluster.members.get('a')?.url as string
+    await setPairs(url, Object.fromEntries(Array.from({ length: 100 }, (_, i) => [`key:${i}`, i])))
+    await cluster.replicated(100)
+    await Promise.all([cluster.end('b', 'SIGKILL'), cluster.end('c', 'SIGKILL')])
+    await until(async () => (await (await fetch(`${url}/console/overview`)).text()).includes('"kind":"lost"'))
+    await browser.open(`${url}/console`)
+    await browser.until('document.querySelector(".checks")?.innerText.includes("16,384 of 16,384")')
+    assert.match(await text('h1'), /^Keys were lost at/)
+    assert.not.match(await text('.verdict'), 'Every key is served')
+  } finally {
+    await cluster.close()
+  }
+})
+
+test.run()
