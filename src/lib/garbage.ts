@@ -17,9 +17,11 @@
  * current callback. One callback can execute thousands of writes, and each can release a large
  * value. So the store calls `retire` instead, which frees the memory before the next write.
  *
- * Node needs the flag `--expose-gc` for this (src/launcher/node-flags.ts).
+ * This needs V8's flag `--expose-gc` (src/launcher/node-flags.ts). A process that was started
+ * without it sets the flag itself.
  */
-import { getHeapStatistics } from 'node:v8'
+import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { isMarkedAsUntransferable } from 'node:worker_threads'
 
 /**
@@ -77,19 +79,26 @@ const discarded = new WeakSet<ArrayBufferLike>()
  * from the measured buffer memory because it is not garbage.
  */
 export function processHeap(storeBytes: () => number): Heap {
+  const gc = globalThis.gc ?? exposeGc()
   return {
     measure: () => {
       const { used_heap_size, external_memory } = getHeapStatistics()
       return { heapBytes: used_heap_size, bufferBytes: external_memory - storeBytes() }
     },
     collect: (type) => {
-      globalThis.gc?.({ type })
+      gc({ type })
       // Another thread frees the buffers, and may get no CPU before the caller allocates again. A
       // further collection waits for that thread.
-      if (type === 'major') globalThis.gc?.({ type: 'minor' })
+      if (type === 'major') gc({ type: 'minor' })
     },
     defer: (task) => process.nextTick(task),
   }
+}
+
+/** The flag takes effect only in new contexts. */
+function exposeGc(): NodeJS.GCFunction {
+  setFlagsFromString('--expose-gc')
+  return runInNewContext('gc')
 }
 
 /**

@@ -36,7 +36,7 @@ test('V8 accepts the flags, and runs the kind of collection that the server asks
   assert.is(String(output), 'minor true false\nmajor true true\n')
 })
 
-test('a full collection has freed the unused buffers when it returns', () => {
+test('a full collection has freed the unused buffers when it returns, also without the flags', () => {
   const program = `
     import { processHeap } from '${new URL('../../src/lib/garbage.ts', import.meta.url)}'
     const heap = processHeap(() => 0)
@@ -48,7 +48,8 @@ test('a full collection has freed the unused buffers when it returns', () => {
       mostBytes = Math.max(mostBytes, process.memoryUsage().arrayBuffers)
     }
     console.log(Math.floor(mostBytes / 2 ** 24))`
-  assert.is(String(execFileSync(process.execPath, [...NODE_FLAGS, '--input-type=module', '--eval', program])), '0\n')
+  for (const flags of [NODE_FLAGS, []])
+    assert.is(String(execFileSync(process.execPath, [...flags, '--input-type=module', '--eval', program])), '0\n')
 })
 
 test('every stage of the image has the version of Node.js that the tests run on', () => {
