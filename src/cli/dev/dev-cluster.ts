@@ -18,6 +18,7 @@ import { type DevOptions, type Ports, portsOf } from './dev-options.ts'
 const HOST = '127.0.0.1'
 const POLL_MS = 50
 const STDERR = 2
+const FAILED = 'The cluster did not start: see above. Beside another one, it needs its own --data-dir and --base-port'
 
 interface Member {
   readonly name: string
@@ -66,7 +67,7 @@ class DevCluster {
       console.log(this.#options.isJson ? readyLine(this.#members) : banner(this.#members, this.#options))
     }
     await this.#ended.promise
-    if (this.#state === 'failed') console.error('The cluster did not start. If a port is in use, add --base-port 0')
+    if (this.#state === 'failed') console.error(FAILED)
     return this.#state === 'stopping'
   }
 

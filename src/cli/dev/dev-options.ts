@@ -33,10 +33,11 @@ export const DEV_HELP = `Usage: jackdaw dev [options]      in a checkout: npm ru
   --profile NAME   cache (default), read-heavy or store
   --base-port P    HTTP port of the first member; the other ports follow within ${BLOCK_PORTS}. 0: any free ports
                    (default: ${DEFAULT_PORTS.http}, with the usual port of each protocol)
-  --data-dir DIR   each member keeps its entries in a folder of DIR; empty: memory only (default: data/N-nodes)
+  --data-dir DIR   each member keeps its entries in a folder of DIR; empty: memory only
+                   (default: data/N-nodes, or data/N-nodes-store)
   --json           when all members are ready, print their addresses as the only line on stdout
 
-Other options are passed to every member. "jackdaw start -h" lists the common ones.`
+Other options, except ports, are passed to every member. "jackdaw start -h" lists the common ones.`
 
 export interface DevOptions {
   readonly wantsHelp: boolean
@@ -98,5 +99,5 @@ export function portsOf(basePort: number, index: number): Ports {
 function wholeNumber(flag: string, given: unknown, min: number, max: number): number {
   const number = typeof given === 'string' ? Number(given) : Number.NaN
   if (Number.isInteger(number) && number >= min && number <= max) return number
-  throw new RangeError(`--${flag} must be a whole number from ${min} to ${max}, not ${String(given)}`)
+  throw new RangeError(`--${flag} must be a whole number from ${min} to ${max}`)
 }
