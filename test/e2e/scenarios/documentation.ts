@@ -40,6 +40,7 @@ function runBlock({ settings }: Context, block: ShellBlock): Promise<string> {
   const commands = block.commands
     .replace(/^(fortio .*)http:\/\/localhost:8080\//gm, `${settings.loadPrefix} $1${settings.loadUrl}`)
     .replace(/^(curl .*)http:\/\/localhost:8080\//gm, `$1${settings.ingressUrl}`)
+    .replace(/^kubectl apply -n caches -f deploy.yaml/m, `${ALLOW} -n caches\n$&`)
     .replace(/image\.repository=\S+/, 'image.repository=jackdaw,image.tag=dev')
   return run('bash', ['-c', `exec 2>&1; cd '${ROOT}'\n${checkedScript({ ...block, commands })}`], {
     timeoutMs: BLOCK_TIMEOUT_MS,

@@ -475,16 +475,16 @@ test('bench counts failures by code, and exits like the first failure', () =>
       peer.send(String(name) === 'GET' ? '-OOM full\r\n' : String(name) === 'DEL' ? ':5\r\n' : '+OK\r\n'),
   ))
 
-test('without arguments, jackdaw shows five commands and redis-cli', async () => {
+test('without arguments, jackdaw shows six commands and redis-cli', async () => {
   const { code, stdout } = await jackdaw([])
-  assert.equal([code, stdout.match(/^ {2}jackdaw /gm)?.length], [0, 5])
+  assert.equal([code, stdout.match(/^ {2}jackdaw /gm)?.length], [0, 6])
   assert.match(stdout, 'redis-cli')
 })
 
 test('--help and --version succeed, and start passes its options to the server', async () => {
   const help = await jackdaw(['--help'])
   assert.is(help.code, 0)
-  for (const command of 'start get set delete|del search keys flush invalidate ping stats cluster bench export|backup import|restore'.split(
+  for (const command of 'start dev get set delete|del search keys flush invalidate ping stats cluster bench export|backup import|restore'.split(
     ' ',
   )) {
     assert.match(help.stdout, new RegExp(`^  ${command.replace('|', '\\|')} `, 'm'))
