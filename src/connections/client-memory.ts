@@ -28,10 +28,10 @@ import type { Logger } from '../lib/logger.ts'
 import type { ClientGroup } from '../observability/top/top-report.ts'
 import { WorkLimit } from '../requests/work-limit.ts'
 import { ConnectionGate } from './connection-gate.ts'
+import { BufferPool, ReceiveBuffer } from './receive-buffers.ts'
 import { Room, RoomQueue } from './room-queue.ts'
 import { type Ports, SendQueues } from './send-queues.ts'
 import { READ_BYTES } from './shared-read-buffer.ts'
-import { type BufferPool, ReceiveBuffer } from './socket-buffers.ts'
 
 /** The interface through which `ClientMemory` measures and closes a connection. */
 export interface MemoryClient {
@@ -159,7 +159,7 @@ export class ClientMemory {
     this.limits = limits
     this.#logger = logger
     this.rooms = new RoomQueue(this, clock, sendQueues)
-    this.bufferPool = { freeBytes: limits.totalBytes }
+    this.bufferPool = new BufferPool(limits.totalBytes, clock)
     this.gate = new ConnectionGate(limits.socketBytes ?? Number.POSITIVE_INFINITY, clock, logger)
     const { totalBytes, executionBytes = totalBytes, hasCaughtUp = () => true } = limits
     this.work = new WorkLimit({ executionBytes, waitingBytes: totalBytes * WAITING_SHARE, hasCaughtUp }, clock, logger)
@@ -392,7 +392,7 @@ export class ClientAccount {
     this.#memory = memory
     this.client = client
     this.flow = flow
-    this.#receiveBuffer = new ReceiveBuffer(memory.bufferPool)
+    this.#receiveBuffer = new ReceiveBuffer(memory.bufferPool, flow)
   }
 
   get bytes(): number {
@@ -434,7 +434,7 @@ export class ClientAccount {
   /** Must be called when the connection has closed. */
   close(): void {
     this.isClosed = true
-    this.#receiveBuffer.release()
+    this.#memory.bufferPool.release(this.#receiveBuffer)
     this.update(0, 0)
     this.#memory.rooms.closed(this)
     this.#memory.closed(this)
@@ -445,7 +445,7 @@ export class ClientAccount {
    * another one is closed during the call.
    */
   update(inputBytes: number, outputBytes: number, stateBytes: number = 0, responseBytes: number = 0): void {
-    if (!this.isClosed) this.#receiveBuffer.fit(this.flow.socket, inputBytes > 0)
+    if (!this.isClosed) this.#receiveBuffer.fit(inputBytes > 0)
     const responseDelta = responseBytes - this.responseBytes
     const inputDelta = inputBytes - this.inputBytes
     const outputDelta = outputBytes - this.outputBytes

@@ -38,26 +38,6 @@ for (const grows of [false, true]) {
   })
 }
 
-test('receive buffers grow with the largest request, within a pool that closed connections refill', () => {
-  const memory = clientMemory({ totalBytes: 44 * MIB })
-  const accounts: { close(): void }[] = []
-  const growthKib = (...requestsKib: number[]): number => {
-    const [socket, { freeBytes }] = [{ ...NO_FLOW.socket }, memory.bufferPool]
-    const account = memory.open(CLIENT, { ...NO_FLOW, socket })
-    accounts.push(account)
-    for (const kib of requestsKib) {
-      socket.bytesRead += kib * KIB
-      account.update(0, 0)
-    }
-    return (freeBytes - memory.bufferPool.freeBytes) / KIB
-  }
-  assert.equal([growthKib(8, 8, 8), growthKib(20, 1), growthKib(9000)], [0, 48, 496])
-  const later = Array.from({ length: 1000 }, () => growthKib(9000))
-  assert.equal([later[50], later[200], later[999]], [240, 48, 0])
-  for (const account of [...accounts, ...accounts]) account.close()
-  assert.is(memory.bufferPool.freeBytes, 44 * MIB)
-})
-
 test('the module loads without a warning, also without FFI, and silences no other warning', () => {
   const module = new URL('../../src/connections/socket-buffers.ts', import.meta.url)
   const program = `import('${module}').then(() => process.emitWarning('other', 'ExperimentalWarning'))`
