@@ -25,7 +25,8 @@ export interface RespLoad {
   readonly connections: number
   /** The keys are `key:` and twelve digits, with numbers below this one. */
   readonly keys: number
-  readonly valueBytes: number
+  /** For a `command` that is given by its name. */
+  readonly valueBytes?: number
 }
 
 export interface HttpLoad {
@@ -41,24 +42,29 @@ const PATHS_SCRIPT = fileURLToPath(new URL('paths.lua', import.meta.url))
 const SLOWEST_PER_SECOND = 2_000
 const LATE_MS = 20_000
 
-export async function redisBenchmark(server: ServerProcess, load: RespLoad): Promise<Sample> {
+export function redisBenchmark(server: ServerProcess, load: RespLoad): Promise<Sample> {
   const { command, requests } = load
+  return sampled(server, async () => {
+    const csv = await sendLoad(server, load, LATE_MS + (requests * 1_000) / SLOWEST_PER_SECOND)
+    return { requests, ...parseRedisBenchmark(csv, typeof command === 'string' ? command : command.join(' ')) }
+  })
+}
+
+/** Runs redis-benchmark, and returns its output. Rejects if a reply is an error. */
+export function sendLoad({ port }: ServerProcess, load: RespLoad, limitMs: number): Promise<string> {
+  const { command, valueBytes = 1 } = load
   const flags = {
     h: HOST,
-    p: server.port,
-    n: requests,
+    p: port,
+    n: load.requests,
     c: load.connections,
     P: load.pipeline,
-    d: load.valueBytes,
+    d: valueBytes,
     r: load.keys,
   }
   const words = typeof command === 'string' ? ['-t', command.toLowerCase()] : command
   const args = [...Object.entries(flags).flatMap(([flag, value]) => [`-${flag}`, String(value)]), '--csv', ...words]
-  return sampled(server, async () => {
-    const limitMs = LATE_MS + (requests * 1_000) / SLOWEST_PER_SECOND
-    const csv = await runProgram(programPath('redis-benchmark'), args, limitMs)
-    return { requests, ...parseRedisBenchmark(csv, typeof command === 'string' ? command : command.join(' ')) }
-  })
+  return runProgram(programPath('redis-benchmark'), args, limitMs)
 }
 
 /** Stores a script, for EVALSHA. */

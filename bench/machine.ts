@@ -19,7 +19,16 @@ interface ProgramRow {
   readonly version: RegExp
 }
 
-export type Program = 'redis-benchmark' | 'valkey-server' | 'memcached' | 'nginx' | 'wrk' | 'go'
+export type Program =
+  | 'redis-benchmark'
+  | 'valkey-server'
+  | 'memcached'
+  | 'nginx'
+  | 'wrk'
+  | 'go'
+  | 'java'
+  | 'javac'
+  | 'mvn'
 
 const PROGRAMS: Readonly<Record<Program, ProgramRow>> = {
   'redis-benchmark': { package: 'redis-tools', versionFlag: '--version', version: /redis-benchmark (\S+)/ },
@@ -28,6 +37,9 @@ const PROGRAMS: Readonly<Record<Program, ProgramRow>> = {
   nginx: { package: 'nginx-light', versionFlag: '-v', version: /nginx\/(\S+)/ },
   wrk: { package: 'wrk', versionFlag: '-v', version: /wrk (?:debian\/)?(\S+)/ },
   go: { package: 'golang-go', versionFlag: 'version', version: /go version go(\S+)/ },
+  java: { package: 'default-jdk-headless', versionFlag: '-version', version: /version "(\S+)"/ },
+  javac: { package: 'default-jdk-headless', versionFlag: '-version', version: /javac (\S+)/ },
+  mvn: { package: 'maven', versionFlag: '--version', version: /Apache Maven ([\d.]+)/ },
 }
 
 /** Debian installs servers here. The PATH of normal users may not contain these folders. */

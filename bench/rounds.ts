@@ -18,6 +18,11 @@ export function median(figures: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : (upper + (sorted[(sorted.length >> 1) - 1] as number)) / 2
 }
 
+/** Returns the subjects in the order of a round. */
+export function inTurn<S>(subjects: readonly S[], round: number): readonly S[] {
+  return round % 2 === 0 ? subjects : subjects.toReversed()
+}
+
 /** A result of several rounds. */
 export interface Spread {
   readonly median: number
@@ -76,7 +81,7 @@ export async function measureInTurn<S extends Subject>(
 ): Promise<void> {
   for (let round = 0; round < plan.rounds; round++) {
     console.error(`${title}: round ${round + 1} of ${plan.rounds}`)
-    for (const subject of round % 2 === 0 ? subjects : subjects.toReversed()) {
+    for (const subject of inTurn(subjects, round)) {
       const server = await subject.start()
       try {
         await measure(server, subject)

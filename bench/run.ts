@@ -5,6 +5,7 @@
  * `--only` takes a comma-separated list of the names in `BENCHMARKS`. `--rounds N` sets the number
  * of rounds (3). `--report FILE` is the input of `kubernetes` and `scenarios`. `--seconds N` is the
  * length of each scene in `sockets` (8), and `--scenes REGEX` selects those of a quick run.
+ * `--rows REGEX` selects the commands of a quick `sweep`.
  * `--quick` runs one short round, and changes no page. Tables go to stdout, messages to stderr.
  */
 import { execFileSync } from 'node:child_process'
@@ -20,6 +21,7 @@ import { measureOverload } from './gateway/overload.ts'
 import { measureSmallRequests } from './gateway/small-requests.ts'
 import { measureHostile, measureSockets } from './hostile.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
+import { measureInfinispan } from './infinispan/index.ts'
 import { loadSection, scenarioSection } from './kubernetes.ts'
 import { MEMCACHED, REDIS } from './loader.ts'
 import {
@@ -37,6 +39,7 @@ import { type Section, sectionText, withReport } from './report.ts'
 import { measureResp } from './resp.ts'
 import type { Plan } from './rounds.ts'
 import { goServer, jackdaw, memcached, nginx, valkeyServer } from './servers.ts'
+import { measureSweep } from './sweep/index.ts'
 
 /** The table of a benchmark replaces the text between its markers in one of these pages. */
 const PAGES = [
@@ -91,6 +94,15 @@ const BENCHMARKS: Readonly<Record<string, (plan: Plan) => Promise<Section | null
     return has('valkey-server') ? measurePaced(plan) : null
   },
 
+  async sweep(plan) {
+    const rows = new RegExp(plan.quick ? options.rows : '')
+    return has('redis-benchmark') && has('valkey-server') ? measureSweep(plan, rows) : null
+  },
+
+  async infinispan(plan) {
+    return has('redis-benchmark') && has('java') && has('javac') && has('mvn') ? measureInfinispan(plan) : null
+  },
+
   async applications(plan) {
     return has('valkey-server') ? measureApplications(plan) : null
   },
@@ -121,6 +133,7 @@ const { values: options } = parseArgs({
     rounds: { type: 'string' },
     only: { type: 'string' },
     report: { type: 'string' },
+    rows: { type: 'string', default: '' },
     scenes: { type: 'string', default: '^300 ' },
     seconds: { type: 'string', default: '8' },
     quick: { type: 'boolean', default: false },

@@ -2,7 +2,7 @@
  * A measured server: a process on its own core, with its CPU time and resident memory from the
  * kernel.
  */
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Child } from './children.ts'
@@ -79,6 +79,13 @@ export class ServerProcess {
   /** CPU time of all threads since the start, in microseconds, with a resolution of 10 ms. */
   cpuMicros(): number {
     return cpuTicks(readFileSync(`/proc/${this.#child.pid}/stat`, 'utf8')) * TICK_MICROS
+  }
+
+  /** The exact CPU time in microseconds, but only of the threads that still exist. */
+  threadMicros(): number {
+    const folder = `/proc/${this.#child.pid}/task`
+    const nanos = (thread: string): number => Number.parseInt(readFileSync(`${folder}/${thread}/schedstat`, 'utf8'), 10)
+    return readdirSync(folder).reduce((sum, thread) => sum + nanos(thread), 0) / 1000
   }
 
   /** `cores` is a list for `taskset`. */

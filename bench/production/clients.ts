@@ -28,7 +28,7 @@ export interface Responses {
 const keyOf = (i: number): string => `key:${String(i).padStart(12, '0')}`
 const setOf = (i: number): string[] => ['SET', keyOf(i), VALUE, 'EX', '86400']
 
-function connect({ port }: ServerProcess): Promise<RawClient> {
+function connect({ port }: Pick<ServerProcess, 'port'>): Promise<RawClient> {
   return RawClient.connect({ host: HOST, port }, ANSWER_MS)
 }
 
@@ -41,9 +41,14 @@ async function send(line: RawClient, ...commands: string[][]): Promise<string> {
 }
 
 /** Sends one command on a connection of its own. */
-export async function ask(server: ServerProcess, ...command: string[]): Promise<string> {
+export function ask(server: Pick<ServerProcess, 'port'>, ...command: string[]): Promise<string> {
+  return askAll(server, [command])
+}
+
+/** Sends a pipeline on a connection of its own, and returns its last reply. */
+export async function askAll(server: Pick<ServerProcess, 'port'>, commands: readonly string[][]): Promise<string> {
   const line = await connect(server)
-  return send(line, command).finally(() => line.close())
+  return send(line, ...commands).finally(() => line.close())
 }
 
 export async function fill(servers: readonly ServerProcess[], keys: number): Promise<void> {
