@@ -37,6 +37,8 @@ if (process.argv.includes('--version')) {
   process.exit(0)
 }
 Buffer.poolSize = SHARED_BLOCK_BYTES
+// Node.js defines these globals as getters, which V8 would call at each use.
+for (const [name, value] of Object.entries({ Buffer, performance })) Object.defineProperty(globalThis, name, { value })
 await run(await optionsOrExit())
 
 async function optionsOrExit(): Promise<ProcessOptions> {

@@ -5,7 +5,7 @@
  * asks for one. The offsets are valid until the parser reads the next command. A caller that needs
  * the arguments for longer uses `copyAll`.
  */
-import { type ByteReader, NO_BYTES } from '../lib/bytes.ts'
+import { type ByteReader, copyOf, NO_BYTES } from '../lib/bytes.ts'
 
 /** The maximum number of arguments of one command. */
 export const MAX_ARGUMENTS = 1024 * 1024
@@ -64,7 +64,7 @@ export class Arguments {
   }
 
   copy(i: number): Buffer {
-    return Buffer.from(this.bytes(i))
+    return copyOf(this.buffer, this.start(i), this.end(i))
   }
 
   text(i: number, encoding: 'utf8' | 'latin1' = 'utf8'): string {

@@ -10,6 +10,7 @@
  * the writer's `protocol` is 2.
  */
 import { buffers } from '../lib/buffer-pool.ts'
+import { copyBytes, isShortAscii, putAscii } from '../lib/bytes.ts'
 
 export type Protocol = 2 | 3
 
@@ -48,11 +49,6 @@ const OPEN_PAREN = 0x28
 const NUMBER_SIGN = 0x23
 const UNDERSCORE = 0x5f
 
-/**
- * Values shorter than this are copied in a loop, which is faster for them than calling the native
- * copy function.
- */
-const COPY_BYTES = 32
 /** The space to reserve for a line with a number: a type byte, a sign, 20 digits and CR LF. */
 const NUMBER_BYTES = 24
 /**
@@ -174,17 +170,18 @@ export class ReplyWriter {
   bulk(bytes: Buffer, start: number = 0, end: number = bytes.length): void {
     const length = end - start
     this.#reserve(length + NUMBER_BYTES + 2)
-    this.#header(DOLLAR, length)
-    this.#copy(bytes, start, end)
-    this.#lineEnd()
+    const slab = this.#slab
+    const at = putHeader(slab, this.#at, DOLLAR, length)
+    copyBytes(bytes, start, end, slab, at)
+    this.#at = putLineEnd(slab, at + length)
   }
 
   /** Writes `text` as a bulk string in UTF-8. */
   text(text: string): void {
-    const length = Buffer.byteLength(text)
+    const length = isShortAscii(text) ? text.length : Buffer.byteLength(text)
     this.#reserve(length + NUMBER_BYTES + 2)
     this.#header(DOLLAR, length)
-    this.#at += this.#slab.write(text, this.#at, 'utf8')
+    this.#write(text, 'utf8')
     this.#lineEnd()
   }
 
@@ -296,29 +293,19 @@ export class ReplyWriter {
   /** Writes a line with a type byte and an integer from 0 to 2^31 - 1. */
   #header(type: number, value: number): void {
     this.#reserve(NUMBER_BYTES)
-    const slab = this.#slab
-    let at = this.#at
-    slab[at++] = type
-    if (value >= 10) {
-      let power = 10
-      while (power * 10 <= value) power *= 10
-      for (; power >= 10; power = (power / 10) | 0) {
-        const digit = (value / power) | 0
-        slab[at++] = ZERO + digit
-        value -= digit * power
-      }
-    }
-    slab[at++] = ZERO + value
-    slab[at++] = CR
-    slab[at++] = LF
-    this.#at = at
+    this.#at = putHeader(this.#slab, this.#at, type, value)
   }
 
   #line(type: number, text: string, encoding: 'utf8' | 'latin1' = 'utf8'): void {
     this.#reserve(text.length * 3 + 3)
     this.#slab[this.#at++] = type
-    this.#at += this.#slab.write(text, this.#at, encoding)
+    this.#write(text, encoding)
     this.#lineEnd()
+  }
+
+  #write(text: string, encoding: 'utf8' | 'latin1'): void {
+    if (isShortAscii(text)) this.#at = putAscii(text, this.#slab, this.#at)
+    else this.#at += this.#slab.write(text, this.#at, encoding)
   }
 
   #null(): void {
@@ -336,18 +323,28 @@ export class ReplyWriter {
   }
 
   #lineEnd(): void {
-    this.#slab[this.#at++] = CR
-    this.#slab[this.#at++] = LF
+    this.#at = putLineEnd(this.#slab, this.#at)
   }
 
   #copy(bytes: Buffer, start: number, end: number): void {
-    const length = end - start
-    const slab = this.#slab
-    const at = this.#at
-    if (length <= COPY_BYTES) for (let i = 0; i < length; i++) slab[at + i] = bytes[start + i] as number
-    else bytes.copy(slab, at, start, end)
-    this.#at = at + length
+    copyBytes(bytes, start, end, this.#slab, this.#at)
+    this.#at += end - start
   }
+}
+
+/** Writes a line with a type byte and an integer, and returns the position after it. */
+function putHeader(slab: Buffer, at: number, type: number, value: number): number {
+  slab[at] = type
+  let end = at + 2
+  for (let rest = value; rest >= 10; rest = (rest / 10) | 0) end++
+  for (let rest = value, i = end - 1; i > at; rest = (rest / 10) | 0) slab[i--] = ZERO + (rest % 10)
+  return putLineEnd(slab, end)
+}
+
+function putLineEnd(slab: Buffer, at: number): number {
+  slab[at] = CR
+  slab[at + 1] = LF
+  return at + 2
 }
 
 /** The text of an encoded reply, up to 4 KiB, if the reply is an error. Otherwise `null`. */

@@ -56,7 +56,7 @@ export function endsWith(bytes: Bytes, start: number, end: number, suffix: Bytes
 }
 
 /** Up to this length, copying byte by byte is faster than a call into Node's native code. */
-const SHORT_BYTES = 24
+const SHORT_BYTES = 32
 
 /** Copies `from[start, end)` to `to[at]`. The target must be long enough. Allocates nothing. */
 export function copyBytes(from: Buffer, start: number, end: number, to: Buffer, at: number): void {
@@ -64,8 +64,30 @@ export function copyBytes(from: Buffer, start: number, end: number, to: Buffer, 
     from.copy(to, at, start, end)
     return
   }
-  const shift = at - start
-  for (let i = start; i < end; i++) to[shift + i] = from[i] as number
+  // `| 0` spares the compiler its checks for overflow.
+  const last = end | 0
+  for (let i = start | 0, j = at | 0; i < last; i = (i + 1) | 0, j = (j + 1) | 0) to[j] = from[i] as number
+}
+
+/** Returns a copy of `bytes[start, end)`. */
+export function copyOf(bytes: Buffer, start: number, end: number): Buffer {
+  if (start === end) return NO_BYTES
+  const copy = Buffer.allocUnsafe(end - start)
+  copyBytes(bytes, start, end, copy, 0)
+  return copy
+}
+
+/** Whether a text is ASCII, and so short that `putAscii` is faster than `Buffer.write`. */
+export function isShortAscii(text: string): boolean {
+  if (text.length > SHORT_BYTES) return false
+  for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) >= 0x80) return false
+  return true
+}
+
+/** Writes an ASCII text to `to[at]`, and returns the position after it. */
+export function putAscii(text: string, to: Buffer, at: number): number {
+  for (let i = 0; i < text.length; i++) to[at + i] = text.charCodeAt(i)
+  return at + text.length
 }
 
 /**
@@ -217,30 +239,13 @@ export class ByteWriter {
    * Writes a length byte and a string of at most 255 bytes of UTF-8, such as a name or an address.
    */
   text(value: string): this {
-    if (this.#asciiText(value)) return this
-    const length = Buffer.byteLength(value)
+    const isShort = isShortAscii(value)
+    const length = isShort ? value.length : Buffer.byteLength(value)
     if (length > 255) throw new RangeError(`a text of ${length} bytes does not fit a field of 255`)
-    this.u8(length)
-    this.#reserve(length)
-    this.#length += this.#buffer.write(value, this.#length)
+    const at = this.u8(length).claim(length)
+    if (isShort) putAscii(value, this.#buffer, at)
+    else this.#buffer.write(value, at)
     return this
-  }
-
-  /** A faster `text` for short ASCII strings. Returns false, without any effect, for others. */
-  #asciiText(value: string): boolean {
-    const { length } = value
-    if (length > SHORT_BYTES) return false
-    this.#reserve(1 + length)
-    const buffer = this.#buffer
-    const at = this.#length + 1
-    for (let i = 0; i < length; i++) {
-      const code = value.charCodeAt(i)
-      if (code >= 0x80) return false
-      buffer[at + i] = code
-    }
-    buffer[at - 1] = length
-    this.#length = at + length
-    return true
   }
 
   /** Writes a 32-bit length and then the bytes. */

@@ -3,7 +3,7 @@
  * a decoder fills it, and the caller reads it before the next call. Entry objects are reused, so
  * that requests allocate none.
  */
-import { copyBytes } from '../lib/bytes.ts'
+import { copyBytes, copyOf } from '../lib/bytes.ts'
 import { garbage } from '../lib/garbage.ts'
 import { Item } from './item.ts'
 import type { EventBits } from './key-event.ts'
@@ -38,8 +38,16 @@ export class Entry extends Item {
   /** An independent copy that owns its bytes, optionally without the value and its tags. */
   copy(withValue: boolean = true): Entry {
     if (withValue) garbage.report(this.bytes)
-    const copy = this.#describe(new Entry()).setKey(Buffer.from(this.keyBytes()))
-    return withValue ? copy.setValue(Buffer.from(this.valueBytes())).copyTags(this) : copy
+    const copy = this.#describe(new Entry()).setKey(copyOf(this.key, this.keyStart, this.keyEnd))
+    return withValue ? copy.setValue(copyOf(this.value, this.valueStart, this.valueEnd)).copyTags(this) : copy
+  }
+
+  /** A new entry that refers to the same bytes. */
+  view(): Entry {
+    return this.#describe(new Entry())
+      .setKey(this.key, this.keyStart, this.keyEnd)
+      .setValue(this.value, this.valueStart, this.valueEnd)
+      .setTags(this.tags, this.tagsStart, this.tagsLength)
   }
 
   /**

@@ -25,7 +25,7 @@ import { ReplyError } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
 import { on } from '../builders.ts'
 import type { AtomicCommand, OneOperation } from '../command.ts'
-import { CommandWriter } from './command-writer.ts'
+import { CommandWriter, INTEGER_BYTES } from './command-writer.ts'
 
 const KEY_AT = 1
 /** Limit for the timeout of a blocking command. As in Redis, the end time must fit in 63 bits. */
@@ -66,18 +66,16 @@ export function prepareList(
   list: readonly (Buffer | number | bigint)[],
   restAt: number = args.count,
 ): Operation {
-  const items = list.length === 0 ? NO_ITEMS : list.map(bytesOf)
   let bytes = 0
-  for (const { length } of items) bytes += stringBytes(length)
+  for (const item of list) bytes += typeof item === 'object' ? stringBytes(item.length) : INTEGER_BYTES
   for (let at = restAt; at < args.count; at++) bytes += stringBytes(args.length(at))
   commandWriter.begin(code, bytes)
-  for (const item of items) commandWriter.string(item, 0, item.length)
+  for (const item of list) {
+    if (typeof item === 'object') commandWriter.string(item, 0, item.length)
+    else commandWriter.integer(item)
+  }
   for (let at = restAt; at < args.count; at++) commandWriter.string(args.buffer, args.start(at), args.end(at))
   return commandWriter.end(on(operation, codeOf(code), args, i))
-}
-
-function bytesOf(item: Buffer | number | bigint): Buffer {
-  return Buffer.isBuffer(item) ? item : Buffer.from(String(item))
 }
 
 /** Executes the command `code` on the key in argument `i`, as a part of an atomic command. */

@@ -7,6 +7,7 @@
  */
 import type { Operation } from '../../../cache/operation.ts'
 import { type CommandCode, putString, stringBytes } from '../../../collections/index.ts'
+import { putAscii } from '../../../lib/bytes.ts'
 
 const BLOCK_BYTES = 64 * 1024
 /**
@@ -15,7 +16,6 @@ const BLOCK_BYTES = 64 * 1024
  */
 const MAX_SHARED_BYTES = 4096
 
-const ZERO = 0x30
 const DOUBLE_BYTES = 8
 
 export class CommandWriter {
@@ -49,12 +49,11 @@ export class CommandWriter {
     return this
   }
 
-  /** Appends an integer from 0 to 99 as a decimal string. */
-  smallInteger(value: number): this {
-    const buffer = this.#buffer
-    buffer[this.#at++] = value < 10 ? 1 : 2
-    if (value >= 10) buffer[this.#at++] = ZERO + Math.floor(value / 10)
-    buffer[this.#at++] = ZERO + (value % 10)
+  /** Appends an integer as a decimal string. */
+  integer(value: number | bigint): this {
+    const text = String(value)
+    this.#buffer[this.#at] = text.length
+    this.#at = putAscii(text, this.#buffer, this.#at + 1)
     return this
   }
 
@@ -75,8 +74,8 @@ export class CommandWriter {
 }
 
 /**
- * Encoded sizes, for the size estimate that `CommandWriter.begin` takes: the maximum size of a
- * small integer (0 to 99), and the size of a score.
+ * Encoded sizes, for the size estimate that `CommandWriter.begin` takes: the maximum size of an
+ * integer, and the size of a score.
  */
-export const SMALL_INTEGER_BYTES: number = stringBytes(2)
+export const INTEGER_BYTES: number = stringBytes(32)
 export const SCORE_BYTES: number = stringBytes(DOUBLE_BYTES)

@@ -17,7 +17,7 @@ import { countArgument } from '../arguments/integer-argument.ts'
 import { ONE_KEY, on, probes, reads, updates, writes } from '../builders.ts'
 import type { CommandRow, OneOperation } from '../command.ts'
 import { collectionAction, commandWriter, prepareStrings, replyCount, replyStrings, resultsOf } from './actions.ts'
-import { SCORE_BYTES, SMALL_INTEGER_BYTES } from './command-writer.ts'
+import { INTEGER_BYTES, SCORE_BYTES } from './command-writer.ts'
 import { randomAction } from './random.ts'
 import { scanAction } from './scan.ts'
 
@@ -26,9 +26,9 @@ const OPTIONS_AT = 2
 
 /** Prepares ZADD or ZINCRBY. The pairs of score and element begin at argument `at`. */
 function prepareAdd(args: Arguments, operation: Operation, options: number, at: number): void {
-  let bytes = SMALL_INTEGER_BYTES
+  let bytes = INTEGER_BYTES
   for (let i = at; i < args.count; i += 2) bytes += stringBytes(args.length(i + 1)) + SCORE_BYTES
-  commandWriter.begin(SortedSetCommand.Add, bytes).smallInteger(options)
+  commandWriter.begin(SortedSetCommand.Add, bytes).integer(options)
   for (let i = at; i < args.count; i += 2) {
     commandWriter.string(args.buffer, args.start(i + 1), args.end(i + 1)).double(doubleArgument(args, i))
   }
