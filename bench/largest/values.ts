@@ -9,6 +9,7 @@ import {
   StreamBuilder,
 } from '../../src/collections/index.ts'
 import { MAX_PLAIN_BYTES } from '../../src/collections/streams/stream.ts'
+import { argumentsOf } from '../../src/commands/arguments.ts'
 import { dumpValue } from '../../src/commands/table/dump/rdb-value.ts'
 import { Entry, ValueKind } from '../../src/model/entry.ts'
 import { HyperLogLog, hashElements } from '../../src/model/hyperloglog.ts'
@@ -143,7 +144,7 @@ function collection(kind: CollectionKind, count: number, item: Item): Entry {
 
 function hyperLogLog(count: number): Entry {
   const registers = new HyperLogLog()
-  registers.add(hashElements(count, (i) => bytesOf(number(i))))
+  registers.add(hashElements(argumentsOf(Array.from({ length: count }, (_, i) => bytesOf(number(i)))), 0))
   return new Entry().setValue(registers.encode())
 }
 

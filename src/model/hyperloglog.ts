@@ -10,16 +10,19 @@
  * The stored estimate is little-endian, and outdated if its highest bit is set. The estimator is
  * that of O. Ertl, "New cardinality estimation algorithms for HyperLogLog sketches", 2017.
  */
+import { startsWith } from '../lib/bytes.ts'
+import { murmurHash64A } from '../lib/murmur-hash.ts'
 import type { ErrorCode } from './errors.ts'
 import type { PatchWriter } from './patch.ts'
 
-const MAGIC = 'HYLL'
+const MAGIC = Buffer.from('HYLL')
 const ENCODING_AT = 4
 const DENSE = 0
 const SPARSE = 1
-const ESTIMATE_AT = 8
-const OUTDATED = 1n << 63n
 const HEADER_BYTES = 16
+/** The bit in the last byte of the header that marks the stored estimate as outdated. */
+const OUTDATED = 0x80
+const SEED = 0xadc83b19
 
 const INDEX_BITS = 14
 const REGISTERS = 2 ** INDEX_BITS
@@ -35,6 +38,8 @@ const DENSE_BYTES = HEADER_BYTES + (REGISTERS * 6) / 8
  * `hll-sparse-max-bytes` of Redis.
  */
 const MAX_SPARSE_BYTES = 3000
+/** A longer sparse value has more runs than there are registers. */
+const MAX_VALID_BYTES = HEADER_BYTES + 2 * REGISTERS
 const MAX_SPARSE_VALUE = 32
 const MAX_VALUE_RUN = 4
 const MAX_SHORT_RUN = 64
@@ -46,23 +51,102 @@ const HASHED_BYTES = 3
 /** The patch for more elements than this would be longer than the whole value. */
 const MAX_PATCHED_ELEMENTS = 1024
 
-/** Hashes `count` elements for `HyperLogLog.add`. O(total length of the elements). */
-export function hashElements(count: number, elementAt: (i: number) => Buffer): Buffer {
-  const hashed = Buffer.allocUnsafe(count * HASHED_BYTES)
-  for (let i = 0; i < count; i++) {
-    const hash = murmurHash64A(elementAt(i))
-    const rest = (hash >> BigInt(INDEX_BITS)) | (1n << BigInt(RANK_BITS))
+/** Scratch space: how many registers have each value. */
+const counts = new Int32Array(64)
+/** Scratch space for the counts of the four registers in three bytes, or of a sparse value's runs. */
+const tally = new Int32Array(256)
+
+/** Elements as ranges of one buffer. */
+interface Elements {
+  readonly buffer: Buffer
+  readonly count: number
+  start(i: number): number
+  end(i: number): number
+}
+
+/** Hashes the elements from index `first` on for `HyperLogLog.add`. O(their total length). */
+export function hashElements(elements: Elements, first: number): Buffer {
+  const hashed = Buffer.allocUnsafe((elements.count - first) * HASHED_BYTES)
+  for (let i = first, at = 0; i < elements.count; i++) {
+    const { high, low } = murmurHash64A(elements.buffer, elements.start(i), elements.end(i), SEED)
     // The low bits of the hash select the register. The value for the register is the number of
     // trailing zero bits in the rest of the hash, plus one.
-    const at = hashed.writeUInt16BE(Number(hash & BigInt(REGISTERS - 1)), i * HASHED_BYTES)
-    hashed[at] = (rest & -rest).toString(2).length
+    const rest = low >>> INDEX_BITS
+    hashed[at++] = (low & (REGISTERS - 1)) >>> 8
+    hashed[at++] = low
+    hashed[at++] = 1 + (rest === 0 ? 32 - INDEX_BITS + trailingZeros(high) : trailingZeros(rest))
   }
   return hashed
 }
 
+function trailingZeros(word: number): number {
+  return 32 - Math.clz32(~word & (word - 1))
+}
+
+/** Estimates the number of different elements of an encoded HyperLogLog. O(its length). */
+export function estimateOf(value: Buffer): number | ErrorCode {
+  if (!isHyperLogLog(value)) return 'NOT_A_HYPERLOGLOG'
+  if (value[ENCODING_AT] === DENSE) countDense(value)
+  else if (!countSparse(value)) return 'HYPERLOGLOG_DAMAGED'
+  return estimateFromCounts()
+}
+
+/** Fills `counts`. Neighbouring registers have separate counters, so that the CPU overlaps them. */
+function countDense(dense: Buffer): void {
+  tally.fill(0)
+  for (let at = HEADER_BYTES; at < DENSE_BYTES; at += 3) {
+    const four = threeBytes(dense, at)
+    ;(tally[four & 63] as number)++
+    ;(tally[64 + ((four >>> 6) & 63)] as number)++
+    ;(tally[128 + ((four >>> 12) & 63)] as number)++
+    ;(tally[192 + (four >>> 18)] as number)++
+  }
+  counts.fill(0)
+  for (let i = 0; i < tally.length; i++) (counts[i & 63] as number) += tally[i] as number
+}
+
+/** Fills `counts`. Returns false if the runs do not cover exactly all registers. */
+function countSparse(value: Buffer): boolean {
+  tally.fill(0)
+  counts.fill(0)
+  const { length } = value
+  if (length > MAX_VALID_BYTES) return false
+  let zeros = 0
+  for (let at = HEADER_BYTES; at < length; at++) {
+    const run = value[at] as number
+    if ((run & (VALUES | LONG_ZEROS)) === LONG_ZEROS) zeros += longZerosAt(value, at++)
+    else (tally[run] as number)++
+  }
+  for (let run = 0; run < LONG_ZEROS; run++) zeros += (run + 1) * (tally[run] as number)
+  let others = 0
+  for (let run = VALUES; run < tally.length; run++) {
+    const registers = ((run & 3) + 1) * (tally[run] as number)
+    ;(counts[rankOfRun(run)] as number) += registers
+    others += registers
+  }
+  counts[0] = zeros
+  return zeros + others === REGISTERS
+}
+
+/** The length of the run of two bytes at `at`. An incomplete run is longer than all registers. */
+function longZerosAt(value: Buffer, at: number): number {
+  return (((value[at] as number) - LONG_ZEROS) << 8) + (value[at + 1] ?? REGISTERS) + 1
+}
+
+function rankOfRun(run: number): number {
+  return ((run >>> 2) & 31) + 1
+}
+
+function estimateFromCounts(): number {
+  let sum = REGISTERS * tau((REGISTERS - (counts[RANK_BITS + 1] as number)) / REGISTERS)
+  for (let rank = RANK_BITS; rank > 0; rank--) sum = (sum + (counts[rank] as number)) / 2
+  sum += REGISTERS * sigma((counts[0] as number) / REGISTERS)
+  return Math.round(((0.5 / Math.LN2) * REGISTERS * REGISTERS) / sum)
+}
+
 /** Whether a string has the header of a HyperLogLog. Its registers may still be damaged. */
 function isHyperLogLog(value: Buffer): boolean {
-  if (value.length < HEADER_BYTES || value.toString('latin1', 0, MAGIC.length) !== MAGIC) return false
+  if (value.length < HEADER_BYTES || !startsWith(value, 0, value.length, MAGIC)) return false
   return value[ENCODING_AT] === SPARSE || (value[ENCODING_AT] === DENSE && value.length === DENSE_BYTES)
 }
 
@@ -131,15 +215,8 @@ export class HyperLogLog {
   }
 
   estimate(): number {
-    const counts = new Uint32Array(64)
-    for (let at = HEADER_BYTES; at < DENSE_BYTES; at += 3) {
-      const four = threeBytes(this.#dense, at)
-      for (let shift = 0; shift < 24; shift += 6) (counts[(four >>> shift) & 63] as number)++
-    }
-    let sum = REGISTERS * tau((REGISTERS - (counts[RANK_BITS + 1] as number)) / REGISTERS)
-    for (let rank = RANK_BITS; rank > 0; rank--) sum = (sum + (counts[rank] as number)) / 2
-    sum += REGISTERS * sigma((counts[0] as number) / REGISTERS)
-    return Math.round(((0.5 / Math.LN2) * REGISTERS * REGISTERS) / sum)
+    countDense(this.#dense)
+    return estimateFromCounts()
   }
 
   /**
@@ -149,9 +226,9 @@ export class HyperLogLog {
   encode(): Buffer {
     const sparse = this.#maySparse ? this.#sparse() : null
     const value = sparse ?? this.#dense.subarray(0, DENSE_BYTES)
-    value.fill(0, 0, HEADER_BYTES).write(MAGIC, 'latin1')
+    value.fill(0, 0, HEADER_BYTES).set(MAGIC)
     value[ENCODING_AT] = sparse === null ? DENSE : SPARSE
-    value.writeBigUInt64LE(OUTDATED, ESTIMATE_AT)
+    value[HEADER_BYTES - 1] = OUTDATED
     return value
   }
 
@@ -173,9 +250,9 @@ export class HyperLogLog {
   #mergeDense(value: Buffer): void {
     const dense = this.#dense
     for (let at = HEADER_BYTES; at < DENSE_BYTES; at += 3) {
-      const [own, other] = [threeBytes(dense, at), threeBytes(value, at)]
-      let merged = 0
-      for (let mask = 63; mask < 1 << 24; mask <<= 6) merged |= Math.max(own & mask, other & mask)
+      const own = threeBytes(dense, at)
+      const other = threeBytes(value, at)
+      const merged = higherOf(own, other) | (higherOf(own >>> 6, other >>> 6) << 6)
       dense[at] = merged
       dense[at + 1] = merged >>> 8
       dense[at + 2] = merged >>> 16
@@ -183,14 +260,14 @@ export class HyperLogLog {
   }
 
   #mergeSparse(value: Buffer): ErrorCode | null {
+    const { length } = value
     let index = 0
-    for (let at = HEADER_BYTES; at < value.length && index <= REGISTERS; at++) {
+    for (let at = HEADER_BYTES; at < length && index <= REGISTERS; at++) {
       const run = value[at] as number
       if (run < LONG_ZEROS) index += run + 1
-      else if (run < VALUES) index += ((run - LONG_ZEROS) << 8) + (value[++at] ?? REGISTERS) + 1
+      else if (run < VALUES) index += longZerosAt(value, at++)
       else
-        for (let left = run & 3; left >= 0; left--, index++)
-          if (index < REGISTERS) this.#raise(index, ((run >>> 2) & 31) + 1)
+        for (let left = run & 3; left >= 0; left--, index++) if (index < REGISTERS) this.#raise(index, rankOfRun(run))
     }
     return index === REGISTERS ? null : 'HYPERLOGLOG_DAMAGED'
   }
@@ -201,8 +278,9 @@ export class HyperLogLog {
     let at = HEADER_BYTES
     for (let index = 0, run = 1; index < REGISTERS; index += run) {
       const rank = registerOf(this.#dense, index)
-      const most = Math.min(REGISTERS - index, rank === 0 ? REGISTERS : MAX_VALUE_RUN)
-      for (run = 1; run < most && registerOf(this.#dense, index + run) === rank; ) run++
+      const most = Math.min(REGISTERS - index, MAX_VALUE_RUN)
+      if (rank === 0) run = nextNonZero(this.#dense, index) - index
+      else for (run = 1; run < most && registerOf(this.#dense, index + run) === rank; ) run++
       if (rank > 0) value[at++] = VALUES | ((rank - 1) << 2) | (run - 1)
       else if (run <= MAX_SHORT_RUN) value[at++] = run - 1
       else at = value.writeUInt16BE((LONG_ZEROS << 8) | (run - 1), at)
@@ -214,6 +292,29 @@ export class HyperLogLog {
 
 function threeBytes(bytes: Buffer, at: number): number {
   return (bytes[at] as number) | ((bytes[at + 1] as number) << 8) | ((bytes[at + 2] as number) << 16)
+}
+
+/** Compares the registers in bits 0 to 5 and 12 to 17 of two words, and returns the higher ones. */
+function higherOf(one: number, other: number): number {
+  const REGISTER_BITS = 0x3f03f
+  const BORROW_BITS = 0x40040
+  // A borrow bit survives the subtraction if the register of `one` is at least as high.
+  const isHigher = (((one & REGISTER_BITS) | BORROW_BITS) - (other & REGISTER_BITS)) & BORROW_BITS
+  const mask = isHigher - (isHigher >>> 6)
+  return (one & mask) | (other & (mask ^ REGISTER_BITS))
+}
+
+/** The index of the first register from `from` on that is not 0, or `REGISTERS`. */
+function nextNonZero(dense: Buffer, from: number): number {
+  let index = from
+  for (; index < REGISTERS && registerOf(dense, index) === 0; index++)
+    while (
+      (index & 3) === 3 &&
+      index + 4 < REGISTERS &&
+      threeBytes(dense, HEADER_BYTES + 3 * ((index + 1) >>> 2)) === 0
+    )
+      index += 4
+  return index
 }
 
 function registerOf(dense: Buffer, index: number): number {
@@ -244,27 +345,4 @@ function tau(x: number): number {
     if (next === sum) return sum / 3
     sum = next
   }
-}
-
-const MURMUR_FACTOR = 0xc6a4a7935bd1e995n
-const MURMUR_SEED = 0xadc83b19n
-
-/** MurmurHash64A by Austin Appleby, with the seed of Redis. */
-function murmurHash64A(bytes: Buffer): bigint {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-  const wholeEnd = bytes.length & ~7
-  let hash = MURMUR_SEED ^ multiplied(BigInt(bytes.length))
-  for (let at = 0; at < wholeEnd; at += 8)
-    hash = multiplied(hash ^ multiplied(folded(multiplied(view.getBigUint64(at, true)))))
-  for (let at = wholeEnd; at < bytes.length; at++) hash ^= BigInt(bytes[at] as number) << BigInt(8 * (at - wholeEnd))
-  if (wholeEnd < bytes.length) hash = multiplied(hash)
-  return folded(multiplied(folded(hash)))
-}
-
-function multiplied(value: bigint): bigint {
-  return BigInt.asUintN(64, value * MURMUR_FACTOR)
-}
-
-function folded(value: bigint): bigint {
-  return BigInt.asUintN(64, value ^ (value >> 47n))
 }

@@ -2,6 +2,7 @@
  * A set of slots: a bitmap of 16,384 bits. In messages, it is a list of slots (two bytes each) or
  * the bitmap (2 KiB), whichever is shorter.
  */
+import { bitsOf } from '../lib/bits.ts'
 import { type ByteReader, type ByteWriter, MalformedError } from '../lib/bytes.ts'
 import { SLOT_COUNT } from './slot.ts'
 
@@ -130,7 +131,8 @@ export class SlotSet {
 
   equals(other: SlotSet): boolean {
     if (this.#size !== other.#size) return false
-    for (let i = 0; i < WORDS && this.#size > 0; i++) if (this.#words[i] !== other.#words[i]) return false
+    if (this.#size === 0 || this.#size === SLOT_COUNT) return true
+    for (let i = 0; i < WORDS; i++) if (this.#words[i] !== other.#words[i]) return false
     return true
   }
 
@@ -203,11 +205,4 @@ export class SlotSet {
     }
     return this
   }
-}
-
-/** Number of set bits in a word. */
-function bitsOf(word: number): number {
-  const pairs = word - ((word >>> 1) & 0x55555555)
-  const fours = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333)
-  return Math.imul((fours + (fours >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24
 }

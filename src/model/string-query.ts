@@ -8,6 +8,7 @@
  * Both positions are inclusive, and negative ones count from the end, as in Redis. Bit 0 is the
  * highest bit of the first byte.
  */
+import { countBits } from '../lib/bits.ts'
 import { type CodeOf, codes } from '../lib/codes.ts'
 import { accessFields } from './bit-field.ts'
 import type { Item } from './item.ts'
@@ -29,9 +30,6 @@ export type StringQuery = CodeOf<typeof StringQuery>
 export const OPEN_END: number = Number.POSITIVE_INFINITY
 
 const RANGE_BYTES = 18
-
-/** The number of set bits in each byte value. */
-const BITS_OF = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll('0', '').length)
 
 export function rangeQuery(code: StringQuery, first: number | bigint, last: number | bigint, unitBits: 1 | 8): Buffer {
   // GETRANGE and BITCOUNT treat such a range as empty, even if both positions are clamped to 0.
@@ -66,7 +64,7 @@ export function answerQuery(request: Item, string: Buffer): Buffer | number | nu
     case StringQuery.Bytes:
       return string.subarray(start / 8, end / 8)
     case StringQuery.CountBits:
-      return countBits(string, start, end)
+      return countOnes(string, start, end)
     case StringQuery.FindZero:
       return findBit(string, 0, start, last === OPEN_END && start < end ? end + 1 : end) + 1
     case StringQuery.FindOne:
@@ -84,12 +82,11 @@ function bitAt(string: Buffer, position: number): number {
   return ((string[position >>> 3] ?? 0) >> (7 - (position & 7))) & 1
 }
 
-function countBits(string: Buffer, from: number, to: number): number {
+function countOnes(string: Buffer, from: number, to: number): number {
   let [start, end, count] = [from, to, 0]
   for (; start < end && start % 8 !== 0; start++) count += bitAt(string, start)
   for (; start < end && end % 8 !== 0; end--) count += bitAt(string, end - 1)
-  for (let at = start >>> 3; at < end >>> 3; at++) count += BITS_OF[string[at] as number] as number
-  return count
+  return start < end ? count + countBits(string, start / 8, end / 8) : count
 }
 
 function findBit(string: Buffer, bit: number, start: number, end: number): number {

@@ -54,6 +54,8 @@ export class ResolvedCommand {
    * loop.
    */
   readonly isCheap: boolean
+  /** True for DBSIZE and SCAN. They are barriers in a pipeline, but not for each other. */
+  readonly readsKeyspace: boolean
   /** True if the command is in the ACL category `dangerous`. */
   readonly dangerous: boolean
   readonly subcommands: readonly ResolvedCommand[]
@@ -72,9 +74,10 @@ export class ResolvedCommand {
     this.reads = row.flags.includes('readonly') && row.group !== 'scripting'
     this.isBatched = row.action.kind === 'one' && row.flags.includes('fast') && row.keys[0] === 1 && row.keys[1] === 1
     this.isCheap = row.action.kind === 'one' && (!this.writes || row.group === 'string')
+    this.readsKeyspace = this.name === 'dbsize' || this.name === 'scan'
     this.dangerous = row.flags.includes('admin') || row.categories?.includes('dangerous') === true
     this.subcommands = subcommands
-    const action = row.action.kind === 'many' ? row.action.withOneKey : undefined
+    const action = 'withOneKey' in row.action ? row.action.withOneKey : undefined
     this.#withOneKey = action === undefined ? this : new ResolvedCommand({ ...row, action }, id, container, [])
   }
 

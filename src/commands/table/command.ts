@@ -209,6 +209,8 @@ export interface AtomicCommand {
     reply: ReplyWriter,
     cache: Pick<Cache, 'cluster' | 'database' | 'limits'>,
   ) => void
+  /** See `ManyOperations.withOneKey`. */
+  readonly withOneKey?: OneOperation
   /** The same as `run`, for a command whose keys need no locks if they are in several slots. */
   readonly steps?: (args: Arguments, reply: ReplyWriter) => Steps
   /**

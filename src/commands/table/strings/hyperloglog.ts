@@ -6,10 +6,11 @@
 import type { Execute } from '../../../cache/cache.ts'
 import { ExpiryMode, Flag, Op, Operation } from '../../../cache/operation.ts'
 import { budget, Cost } from '../../../model/command-budget.ts'
-import { HyperLogLog, hashElements } from '../../../model/hyperloglog.ts'
+import { estimateOf, HyperLogLog, hashElements } from '../../../model/hyperloglog.ts'
 import { EventCode } from '../../../model/key-event.ts'
 import type { Arguments } from '../../arguments.ts'
 import { checkWork, ReplyError } from '../../reply-error.ts'
+import type { ReplyWriter } from '../../reply-writer.ts'
 import { ALL_KEYS, ONE_KEY, on, reads, replyWritten, writes } from '../builders.ts'
 import type { AtomicCommand, CommandRow } from '../command.ts'
 import { failureText } from '../failure-reply.ts'
@@ -30,13 +31,27 @@ function unionOfKeys(args: Arguments, execute: Execute): HyperLogLog {
 
 function prepareAdd(args: Arguments, operation: Operation): void {
   checkWork(args.count * 4 * Cost.argument)
-  on(operation, Op.HyperLogLogAdd, args, 1).setValue(hashElements(args.count - 2, (i) => args.bytes(i + 2)))
+  on(operation, Op.HyperLogLogAdd, args, 1).setValue(hashElements(args, 2))
 }
 
-const count: AtomicCommand['run'] = (args, execute, reply) => {
+function writeEstimate(reply: ReplyWriter, estimate: number): void {
   // Cap the estimate, because a maliciously crafted HyperLogLog can give a count that does not fit
   // into a RESP integer.
-  reply.integer(Math.min(unionOfKeys(args, execute).estimate(), Number.MAX_SAFE_INTEGER))
+  reply.integer(Math.min(estimate, Number.MAX_SAFE_INTEGER))
+}
+
+const COUNT: AtomicCommand = {
+  kind: 'atomic',
+  run: (args, execute, reply) => writeEstimate(reply, unionOfKeys(args, execute).estimate()),
+  withOneKey: {
+    kind: 'one',
+    prepare: (args, operation) => void on(operation, Op.Get, args, 1),
+    writeReply: (reply, { entry }) => {
+      const estimate = entry === null ? 0 : estimateOf(entry.valueBytes())
+      if (typeof estimate === 'string') reply.error(failureText(estimate, Op.Get))
+      else writeEstimate(reply, estimate)
+    },
+  },
 }
 
 const merge: AtomicCommand['run'] = (args, execute, reply) => {
@@ -71,7 +86,7 @@ export const HYPERLOGLOG_COMMANDS: readonly CommandRow[] = [
     since: '2.8.9',
     complexity: 'O(N) in the number of keys.',
     syntax: 'key [key ...]',
-    action: { kind: 'atomic', run: count },
+    action: COUNT,
   },
   {
     name: 'PFMERGE',
