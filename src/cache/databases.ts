@@ -11,7 +11,7 @@ import type { Clock } from '../lib/clock.ts'
 import { TimeSlice } from '../lib/time-slice.ts'
 import { afterPartialEffect, type CacheError, type Done, mapDone } from '../model/errors.ts'
 import type { HybridClock } from '../model/hybrid-clock.ts'
-import { BELOW_DATABASE_0, clientKey, DATABASES, storedKey } from '../model/stored-key.ts'
+import { BELOW_DATABASE_0, clientKey, DATABASES, PREFIX_BYTES, storedKey } from '../model/stored-key.ts'
 import { hashTag } from '../model/tags.ts'
 import type { Timing } from '../model/timing.ts'
 import type { Store } from '../store/index.ts'
@@ -25,6 +25,7 @@ import type {
   KeyGroup,
   Limits,
   Scan,
+  ScannedKey,
   ScanQuery,
   SetManyResult,
   SetRequest,
@@ -230,8 +231,10 @@ export class Database implements Cache {
     })
   }
 
-  scanSlots(cursor: number, count: number, done: Done<SlotPage>): void {
-    this.#cursorScan.page(cursor, count, this.database, mapDone(done, restoreKeys))
+  scanSlots(cursor: number, count: number, done: Done<SlotPage<ScannedKey>>, clientPrefix: Buffer = NO_BYTES): void {
+    const { database } = this
+    const prefix = clientPrefix.length === 0 ? undefined : this.#bytes(clientPrefix)
+    this.#cursorScan.page({ cursor, count, database, prefix }, mapDone(done, restoreKeys))
   }
 
   exportSlots(cursor: number, done: Done<SlotPage>, image: number = 0): void {
@@ -292,8 +295,8 @@ export class Database implements Cache {
   }
 }
 
-function restoreKeys(page: SlotPage): SlotPage {
-  for (const entry of page.entries) entry.useClientKey()
+function restoreKeys(page: SlotPage<ScannedKey>): SlotPage<ScannedKey> {
+  for (const entry of page.entries) if (entry.key[entry.keyStart] === 0) entry.keyStart += PREFIX_BYTES
   return page
 }
 

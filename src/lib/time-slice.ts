@@ -46,13 +46,14 @@ export class TimeSlice {
 /**
  * Calls `each` for the items in order, until it returns false, and then calls `done`. Waits in the
  * request queue whenever a time slice is used up. If one slice is enough, `done` is called
- * synchronously.
+ * synchronously. If `areShort`, the items are short steps (`TimeSlice.over`).
  */
 export function forEachInSlices<Item>(
   clock: Clock,
   items: Iterable<Item>,
   each: (item: Item) => boolean,
   done: () => void,
+  areShort: boolean = false,
 ): void {
   const iterator = items[Symbol.iterator]()
   const slice = new TimeSlice(clock)
@@ -64,7 +65,7 @@ export function forEachInSlices<Item>(
         done()
         return
       }
-      if (slice.overNow()) {
+      if (areShort ? slice.over() : slice.overNow()) {
         clock.queue.add(run)
         return
       }

@@ -601,12 +601,14 @@ export class SlabStore implements Store {
     from: number | null,
     visit: (entry: Entry, accessMark: number) => boolean,
     mostHidden: number = Number.POSITIVE_INFINITY,
+    prefix: Buffer = NO_BYTES,
   ): number | null {
     let next: number | null = null
     let hidden = 0
     const { hasHiddenEntries } = this
     this.#indexes.tables.visit(slot, from ?? 0, (hash, address) => {
       if (next !== null && hash >= next) return false
+      if (prefix.length > 0 && !this.#indexes.records.keyBeginsWith(address, prefix)) return true
       if (hasHiddenEntries && this.#indexes.isInvisible(address)) {
         if (++hidden > mostHidden) next = hash + 1
         return true
@@ -643,8 +645,16 @@ export class SlabStore implements Store {
     return this.#indexes.live.of(slot, database)
   }
 
-  slotExpiring(slot: number, database: number): number {
-    return this.#indexes.expiring.of(slot, database)
+  usedSlots(database: number): SlotSet {
+    return this.#indexes.live.usedSlots(database)
+  }
+
+  sizesIn(slots: SlotSet): ReturnType<Store['sizesIn']> {
+    const keys = this.#indexes.live.inSlots(slots)
+    const expiring = this.#indexes.expiring.inSlots(slots)
+    const sizes = []
+    for (let i = 0; i < DATABASES; i++) sizes.push({ keys: keys[i] as number, expiring: expiring[i] as number })
+    return sizes
   }
 
   mayHaveLeases(slot: number): boolean {

@@ -430,13 +430,14 @@ export interface Store {
    * false. Even then, the remaining entries with the same hash as the last one are still visited.
    * The scan also stops once it has skipped more than `mostHidden` invalidated entries. Returns the
    * position to continue from, which is valid only for this store and slot, or `null` at the end.
-   * Entries that exist during the whole scan are visited once.
+   * Entries that exist during the whole scan are visited once, if their keys begin with `prefix`.
    */
   scanSlot(
     slot: number,
     from: number | null,
     visit: (entry: Entry, accessMark: number) => boolean,
     mostHidden?: number,
+    prefix?: Buffer,
   ): number | null
 
   /** Reads a slot as it was at one moment, while it changes. */
@@ -463,8 +464,14 @@ export interface Store {
    */
   slotLive(slot: number, database: number): number
 
-  /** The number of entries with an expiry in a slot and database. O(1). */
-  slotExpiring(slot: number, database: number): number
+  /** The slots for which `slotLive` is not 0. The set changes with the store. O(1). */
+  usedSlots(database: number): Pick<SlotSet, 'next'>
+
+  /**
+   * For each database of clients, the sum of `slotLive` over `slots`, and how many of these entries
+   * have an expiry. O(used slots) if the last call had other slots, and otherwise O(1).
+   */
+  sizesIn(slots: SlotSet): { readonly keys: number; readonly expiring: number }[]
 
   /**
    * The versions that WATCH has given to keys that do not exist. Storing a value for such a key

@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Cache, SlotPage } from '../../src/cache/cache.ts'
+import type { Cache, ScannedKey, SlotPage } from '../../src/cache/cache.ts'
 import { AckMode, Condition, ExpiryMode, Op } from '../../src/cache/operation.ts'
 import { slotOf, slotOfClientKey } from '../../src/model/slot.ts'
 import { clientKey, databaseOf, storedKey } from '../../src/model/stored-key.ts'
@@ -10,7 +10,7 @@ import { tagList } from '../../src/model/tags.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { localCache } from '../support/local-cache.ts'
 import { ask, askTransaction, deleteOf, getOf, operationOf, setOf } from '../support/operations.ts'
-import { CacheCluster, NAMES } from './cache-cluster.ts'
+import { CacheCluster, NAMES, textOf } from './cache-cluster.ts'
 
 const test = suite('databases')
 
@@ -97,9 +97,11 @@ test('scans, sizes and random keys have the keys of one database, as clients sen
     let cursor = 0
     do {
       const by = NAMES[found.length % NAMES.length] as string
-      const page = scene.cluster.wait<SlotPage | null>((done) => scene.database(index, by).scanSlots(cursor, 7, done))
+      const page = scene.cluster.wait<SlotPage<ScannedKey> | null>((done) =>
+        scene.database(index, by).scanSlots(cursor, 7, done),
+      )
       if (page === null || typeof page === 'string') throw new Error(String(page))
-      found.push(...page.entries.map((entry) => entry.keyBytes().toString('latin1')))
+      found.push(...page.entries.map(textOf))
       cursor = page.cursor
     } while (cursor !== 0)
     assert.is(new Set(found).size, count)

@@ -215,7 +215,7 @@ class CounterClients {
       }
       if (finished) return
       for (const entry of page.entries) {
-        const key = entry.keyBytes().toString()
+        const key = entry.key.toString('utf8', entry.keyStart, entry.keyEnd)
         if (this.#stable.has(key)) seenKeys.push(key)
       }
       if (page.cursor === 0) this.#checkScan(seenKeys)

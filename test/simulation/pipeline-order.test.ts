@@ -36,6 +36,32 @@ test('a message follows the earlier writes and messages of its connection, also 
   }
 })
 
+test('DBSIZE and SCAN share a round trip, and see exactly the earlier writes of their connection', () => {
+  const scene = new PipelineScene('cache')
+  const connection = scene.connect(scene.membersFor('n')[1])
+  scene.setRoundTrip(20)
+  const reads = Array.from({ length: 5 }, () => ['DBSIZE', 'SCAN 0']).flat()
+  const startMs = scene.run.clock.now()
+  const replies = scene.ask(connection, ['SET n 1', ...reads, 'DEL n', ...reads])
+  assert.ok(scene.run.clock.now() - startMs < 5 * 20, 'four round trips')
+  assert.equal(
+    replies.map((reply) => reply === ':1' || reply.endsWith('n')),
+    [false, ...reads.map(() => true), true, ...reads.map(() => false)],
+  )
+  scene.run.close()
+})
+
+test('a write waits for a SCAN that has to be repeated, even if a later read has finished', () => {
+  const scene = new PipelineScene('cache')
+  const [primary, other] = scene.membersFor('n')
+  const connection = scene.connect(primary)
+  scene.setRoundTrip(20)
+  scene.run.clock.after(5, () => scene.run.network.reset(primary.host, other.host))
+  const [page] = scene.ask(connection, ['SCAN 0', 'SCAN invalid', 'SET n 1'])
+  assert.not.match(page ?? 'n', /n$/)
+  scene.run.close()
+})
+
 test('a script that must be fetched from another member keeps its place', () => {
   const scene = new PipelineScene('cache')
   const [primary, forwarder] = scene.membersFor('n')

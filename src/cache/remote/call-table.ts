@@ -31,6 +31,7 @@ import type { SlotSet } from '../../model/slot-set.ts'
 import { DATABASES } from '../../model/stored-key.ts'
 import type { TagRule } from '../../model/tags.ts'
 import type { Stamp } from '../../model/version.ts'
+import type { ScannedKey } from '../cache.ts'
 import { IMAGE_PIECE_BYTES, MAX_IMAGE_PAGE_BYTES, MAX_PART_ENTRIES } from '../options.ts'
 import type { MemberStats } from '../topology/topology.ts'
 import { call, type Reply, reply } from './call-parts.ts'
@@ -129,40 +130,57 @@ export const SCAN = fanOut(
  * One member's part of a page: the keys that it found in its primary slots, up to but excluding the
  * cursor `end`.
  */
-export interface MemberPage extends Pick<proto.CursorPage, 'end' | 'image' | 'imageFailure' | 'pageBytes'> {
+export interface MemberPage<Item = Entry>
+  extends Pick<proto.CursorPage, 'end' | 'image' | 'imageFailure' | 'pageBytes'> {
   /**
    * The encoded page of an image, starting at the requested offset. A message to another member
    * carries only the first `IMAGE_PIECE_BYTES` of it.
    */
   readonly piece?: Buffer
-  readonly found: readonly { readonly position: number; readonly entry: Entry }[]
+  readonly found: readonly Item[]
+  readonly positions: readonly number[]
 }
 
+export type CursorQuery = Omit<proto.CursorScanRequest, 'primaryVersion'>
 export type ExportQuery = Omit<proto.ExportRequest, 'primaryVersion'>
 
-const cursorPage: Codec<MemberPage> = {
-  encode: ({ found, piece = NO_BYTES, ...rest }) => {
-    const message = { ...rest, positions: found.map(({ position }) => position), entries: NO_BYTES }
-    const write = (writer: ByteWriter): void => {
-      for (const { entry } of found) encodeEntry(writer, entry)
-      writer.raw(piece.subarray(0, IMAGE_PIECE_BYTES))
-    }
-    return encodeWithBulk(proto.CursorPage, message, [write])
-  },
-  decode: (bytes) => {
-    const { positions, entries, ...rest } = decode(proto.CursorPage, bytes)
-    if (atMost(rest.pageBytes ?? 0, MAX_IMAGE_PAGE_BYTES, 'a page') > 0) return { ...rest, found: [], piece: entries }
-    const reader = new ByteReader(entries)
-    return { ...rest, found: positions.map((position) => ({ position, entry: decodeEntry(reader, new Entry()) })) }
-  },
+function cursorPage<Item>(toEntry: (item: Item) => Entry, read: (reader: ByteReader) => Item): Codec<MemberPage<Item>> {
+  return {
+    encode: ({ found, piece = NO_BYTES, ...rest }) => {
+      const write = (writer: ByteWriter): void => {
+        for (const item of found) encodeEntry(writer, toEntry(item))
+        writer.raw(piece.subarray(0, IMAGE_PIECE_BYTES))
+      }
+      return encodeWithBulk(proto.CursorPage, { ...rest, entries: NO_BYTES }, [write])
+    },
+    decode: (bytes) => {
+      const { entries, ...rest } = decode(proto.CursorPage, bytes)
+      if (atMost(rest.pageBytes ?? 0, MAX_IMAGE_PAGE_BYTES, 'a page') > 0) return { ...rest, found: [], piece: entries }
+      const reader = new ByteReader(entries)
+      return { ...rest, found: rest.positions.map(() => read(reader)) }
+    },
+  }
+}
+
+/** Reused entries for the keys of a scan, which travel without a value and a version. */
+const [sentKey, receivedKey] = [new Entry(), new Entry()]
+
+function entryOfKey({ key, keyStart, keyEnd, kind }: ScannedKey): Entry {
+  sentKey.kind = kind
+  return sentKey.setKey(key, keyStart, keyEnd)
+}
+
+function readKey(reader: ByteReader): ScannedKey {
+  const { key, keyStart, keyEnd, kind } = decodeEntry(reader, receivedKey)
+  return { key, keyStart, keyEnd, kind }
 }
 
 export const CURSOR_SCAN = fanOut(
   CallKind.CURSOR_SCAN,
   proto.CursorScanRequest,
-  (query: Omit<proto.CursorScanRequest, 'primaryVersion'>) => query,
-  ({ cursor, count, database }) => ({ cursor, count, database: checkedDatabase(database) }),
-  cursorPage,
+  (query: CursorQuery) => query,
+  ({ cursor, count, database, prefix }) => ({ cursor, count, database: checkedDatabase(database), prefix }),
+  cursorPage(entryOfKey, readKey),
 )
 
 export const EXPORT = fanOut(
@@ -170,7 +188,10 @@ export const EXPORT = fanOut(
   proto.ExportRequest,
   (query: ExportQuery) => query,
   ({ cursor, image, offset }) => ({ cursor, image, offset }),
-  cursorPage,
+  cursorPage(
+    (entry: Entry) => entry,
+    (reader) => decodeEntry(reader, new Entry()),
+  ),
 )
 
 export const SIZE: FanOutCall<void, readonly proto.DatabaseSize[]> = fanOut(

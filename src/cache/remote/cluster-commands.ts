@@ -62,11 +62,9 @@ export class ClusterCommands implements Cluster {
   readonly #sizes: Question<void, Sizes>
   readonly #randomKeyOf: Question<number, Buffer | null>
   readonly #countOf: Question<CountQuery, number>
-  /**
-   * The callers that arrived while the keys were being counted, and that wait for the following
-   * count. `null` unless a count is in progress.
-   */
-  #nextSizes: Done<Sizes>[] | null = null
+  /** The callers that wait for the next count of the keys. */
+  readonly #sizeCallers: Done<readonly MemberResponse<Sizes>[]>[] = []
+  #isCounting = false
 
   constructor(context: Context, fanOut: FanOut, messages: MessageWait, gate: WriteGate) {
     const { ownership } = context
@@ -114,34 +112,43 @@ export class ClusterCommands implements Cluster {
     else this.replyGate.after(() => synced(null))
   }
 
-  /**
-   * Counts the keys of each database. Only one count runs at a time, because many clients send INFO
-   * when they connect, so thousands may ask during a failover. Callers that arrive during a count
-   * all share the following count. If the running count fails, they get its error.
-   */
   sizes(done: Done<Sizes>): void {
-    if (this.#nextSizes === null) this.#countSizes([done])
-    else this.#nextSizes.push(done)
+    this.#sizesByMember(mapDone(done, totalSizes))
   }
 
-  #countSizes(callers: readonly Done<Sizes>[]): void {
-    const next: Done<Sizes>[] = []
-    this.#nextSizes = next
+  /**
+   * Counts the keys of each database at each member. Only one count runs at a time, because many
+   * clients send INFO when they connect, so thousands may ask during a failover. All callers share
+   * the next count that begins after their call. If the running count fails, they get its error.
+   */
+  #sizesByMember(done: Done<readonly MemberResponse<Sizes>[]>): void {
+    this.#sizeCallers.push(done)
+    if (!this.#isCounting) this.#countSoon()
+  }
+
+  /** Messages leave at the end of the turn anyway, so the count waits for the callers until then. */
+  #countSoon(): void {
+    this.#isCounting = true
+    if (this.#context.ownership.primarySlots.size === SLOT_COUNT) this.#count()
+    else this.#context.clock.soon(() => this.#count())
+  }
+
+  #count(): void {
+    const callers = this.#sizeCallers.splice(0)
     this.#fanOut.ask(this.#sizes, undefined, (error, responses) => {
-      this.#nextSizes = null
+      this.#isCounting = false
       if (error !== null) {
-        for (const done of [...callers, ...next]) done(error, null)
+        for (const done of callers.concat(this.#sizeCallers.splice(0))) done(error, null)
         return
       }
-      if (next.length > 0) this.#countSizes(next)
-      const sizes = totalSizes(responses)
-      for (const done of callers) done(null, sizes)
+      if (this.#sizeCallers.length > 0) this.#countSoon()
+      for (const done of callers) done(null, responses)
     })
   }
 
   /** Chooses a member at random, weighted by its number of keys, and then one of its keys. */
   randomKey(database: number, done: Done<Buffer | null>): void {
-    this.#fanOut.ask(this.#sizes, undefined, (error, responses) => {
+    this.#sizesByMember((error, responses) => {
       if (error !== null) done(error, null)
       else this.#sampleFrom(database, responses, done)
     })
@@ -296,9 +303,7 @@ export class ClusterCommands implements Cluster {
 
   /** Whether the volume refuses writes, and this member is a primary. A replica refuses nothing. */
   get #isDiskFailing(): boolean {
-    if (!this.#gate.refuses) return false
-    for (let slot = 0; slot < SLOT_COUNT; slot++) if (this.#context.ownership.isPrimary(slot)) return true
-    return false
+    return this.#gate.refuses && this.#context.ownership.primarySlots.size > 0
   }
 
   /**
@@ -497,15 +502,7 @@ export class ClusterCommands implements Cluster {
 
   sizesHere(): Sizes {
     const { ownership, store } = this.#context
-    return store.stats().databases.map(({ entries }, database) => {
-      const size = { keys: 0, expiring: 0 }
-      for (let slot = 0; entries > 0 && slot < SLOT_COUNT; slot++) {
-        if (!ownership.isPrimary(slot)) continue
-        size.keys += store.slotLive(slot, database)
-        size.expiring += store.slotExpiring(slot, database)
-      }
-      return size
-    })
+    return store.sizesIn(ownership.primarySlots)
   }
 
   /**
@@ -537,10 +534,14 @@ function sample(sizes: readonly MemberResponse<Sizes>[], database: number, index
   return null
 }
 
-function totalSizes(sizes: readonly MemberResponse<Sizes>[]): Sizes {
-  return Array.from({ length: DATABASES }, (_, database) => ({
-    keys: sum(sizes.map(({ response }) => response[database]?.keys ?? 0)),
-    expiring: sum(sizes.map(({ response }) => response[database]?.expiring ?? 0)),
+function totalSizes(members: readonly MemberResponse<Sizes>[]): Sizes {
+  return members.map(({ response }) => response).reduce(addSizes)
+}
+
+function addSizes(one: Sizes, other: Sizes): Sizes {
+  return one.map(({ keys, expiring }, database) => ({
+    keys: keys + (other[database]?.keys ?? 0),
+    expiring: expiring + (other[database]?.expiring ?? 0),
   }))
 }
 

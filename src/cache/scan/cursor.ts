@@ -5,13 +5,14 @@
  */
 import { SLOT_COUNT } from '../../model/slot.ts'
 
+const POSITION_BITS = 12
 /** The number of cursor positions in one slot. */
-export const CURSORS_PER_SLOT = 4096
+export const CURSORS_PER_SLOT = 1 << POSITION_BITS
 /** The cursor after the last position of the last slot. */
 export const END = SLOT_COUNT * CURSORS_PER_SLOT
 
 export function slotOfCursor(position: number): number {
-  return Math.floor(position / CURSORS_PER_SLOT)
+  return position >>> POSITION_BITS
 }
 
 /**
@@ -22,5 +23,5 @@ export function cursorOf(slot: number, key: Buffer, start: number, end: number):
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ (key[i] as number), 0x01000193)
   // Mix the hash once more. For short keys, FNV-1a distributes the top bits poorly.
   hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d)
-  return slot * CURSORS_PER_SLOT + (hash >>> 20)
+  return slot * CURSORS_PER_SLOT + (hash >>> (32 - POSITION_BITS))
 }

@@ -224,9 +224,10 @@ export class Dispatcher {
     // Keep the parser from reusing the input buffer, because the command may still read its
     // arguments after this call has returned.
     this.#output.source.own()
-    if (!this.#pipeline.isOpen) return false
+    const joins = this.#pipeline.isOpenFor(command)
+    if (!joins && !this.#pipeline.isOpen) return false
     this.#overlaps = command !== undefined && this.#mayOverlap(command, args)
-    return (this.#overlaps || this.idle) && this.#executeChecked(command, args)
+    return (this.#overlaps || joins || this.idle) && this.#executeChecked(command, args)
   }
 
   #mayOverlap(command: ResolvedCommand, args: Arguments): boolean {
@@ -546,7 +547,7 @@ export class Dispatcher {
       const later = (): DeferredReply => {
         // Do not reuse the request object of a barrier. Many different commands use this path, and
         // if one of them replied twice, its second reply could reach another client.
-        if (!this.#overlaps) request.isReusable = false
+        if (!this.#overlaps && !command.readsKeyspace) request.isReusable = false
         return this.#later(request)
       }
       runOf(action)({ args, session, cache: session.guardedCache, reply: this.#pipeline.writerOf(request), later })

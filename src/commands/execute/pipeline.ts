@@ -134,13 +134,26 @@ export class Pipeline implements RequestOwner {
   /** Whether a command that overlaps with earlier ones may begin now. */
   get isOpen(): boolean {
     if (this.#head === null) return true
+    const isComplete = this.#order.isComplete || (this.#tail as InFlightRequest).isFinished
+    return isComplete && this.#hasSpace && !this.#readsKeyspace
+  }
+
+  /** Whether a barrier may begin now, behind others that it cannot affect. */
+  isOpenFor(barrier: ResolvedCommand | undefined): boolean {
+    return this.#readsKeyspace && barrier?.readsKeyspace === true && this.#hasSpace
+  }
+
+  get #readsKeyspace(): boolean {
+    return this.#head?.command?.readsKeyspace === true
+  }
+
+  get #hasSpace(): boolean {
     const { account } = this.#output
     return (
-      (this.#order.isComplete || (this.#tail as InFlightRequest).isFinished) &&
       this.#length < MAX_QUEUED_COMMANDS &&
       account.reservedBytes < MAX_QUEUED_BYTES &&
       account.hasRoom &&
-      !this.#head.room.isWaiting
+      this.#head?.room.isWaiting !== true
     )
   }
 
@@ -177,8 +190,8 @@ export class Pipeline implements RequestOwner {
 
   /**
    * Begins a command for `keys`, which the work limit must have admitted. The pipeline must be
-   * idle, or open if the command `overlaps`. The caller then writes the reply to `writerOf`, or
-   * calls `execute` or `defer`. Finally it calls `settle`.
+   * idle, or open to the command. The caller then writes the reply to `writerOf`, or calls
+   * `execute` or `defer`. Finally it calls `settle`.
    */
   open(overlaps: boolean, silent: boolean, keys: number): InFlightRequest {
     const request = this.#nextRequest()

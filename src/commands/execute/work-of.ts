@@ -3,6 +3,7 @@ import { FAN_OUT_KEYS, KEY_BYTES } from '../../requests/work-limit.ts'
 import type { Arguments } from '../arguments.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 import { keyAfter } from '../table/key-positions.ts'
+import { scanCountOf } from '../table/keys/keyspace.ts'
 import { PART_KEYS } from './long-command.ts'
 import { type MultiQueue, NOT_QUEUED } from './multi-queue.ts'
 
@@ -14,10 +15,12 @@ const LIGHT_KEYS = 1 / 16
 /** A script may run a command for each argument, so this many arguments count as one key. */
 const SCRIPT_ARGUMENTS_PER_KEY = 8
 
+/** A page of SCAN costs about as much as one key for every `COUNT` of `perKey`, or as `least` keys. */
+const SCAN_KEYS = { perKey: 8, least: 16 } as const
+
 /** The commands without keys that iterate over the keys of all members. */
 const FAN_OUTS: ReadonlySet<string> = new Set([
   'keys',
-  'scan',
   'search',
   'export',
   'invalidate',
@@ -30,6 +33,7 @@ const FAN_OUTS: ReadonlySet<string> = new Set([
 export function workOf(command: ResolvedCommand | undefined, args: Arguments, queue: MultiQueue | null): number {
   if (command === undefined || (queue !== null && !NOT_QUEUED.has(command.name))) return LIGHT_KEYS
   if (command.name === 'exec') return Math.floor((queue?.executionBytes ?? 0) / KEY_BYTES) || LIGHT_KEYS
+  if (command.name === 'scan') return Math.max(SCAN_KEYS.least, Math.floor(scanCountOf(args) / SCAN_KEYS.perKey))
   if (FAN_OUTS.has(command.name)) return FAN_OUT_KEYS
   if (command.publishes) return 1
   const { action, row } = command

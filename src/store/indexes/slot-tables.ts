@@ -200,17 +200,18 @@ export class SlotTables {
    * visitor returns false. The visitor must not change the tables.
    */
   visit(slot: number, hash: number, visitor: (hash: number, address: number) => boolean): void {
-    let from = hash
-    while (from < 2 ** 32) {
+    for (let from = hash; from < 2 ** 32; ) {
       const bucket = this.#bucketOf(slot, from)
       if (bucket === 0) return
       const words = this.#arena.wordsOf(bucket)
       const first = this.#arena.wordAt(bucket)
       const last = first + PAIRS + 2 * (words[first + COUNT] as number)
-      for (let at = lowerBound(words, first, from); at < last; at += 2) {
+      for (let at = from === 0 ? first + PAIRS : lowerBound(words, first, from); at < last; at += 2) {
         if (!visitor(words[at] as number, words[at + 1] as number)) return
       }
-      from = (words[first + BASE] as number) + 2 ** (32 - ((words[first + OWNER] as number) & DEPTH_BITS))
+      const depth = (words[first + OWNER] as number) & DEPTH_BITS
+      if (depth === 0) return
+      from = (words[first + BASE] as number) + 1 / (SHARES[depth] as number)
     }
   }
 

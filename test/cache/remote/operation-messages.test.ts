@@ -282,11 +282,16 @@ test('an offset above 32 bits is decoded as one that is out of range', () => {
 
 test('a request for slots is decoded as it was encoded', () => {
   fc.assert(
-    fc.property(fc.record({ cursor: u32, count: u32, database: fc.integer({ min: 0, max: 15 }) }, plain), (request) =>
-      assert.equal(
-        CURSOR_SCAN.request.decode(CURSOR_SCAN.request.encode({ primaryVersion: 1, query: request })).query,
-        request,
+    fc.property(
+      fc.record(
+        { cursor: u32, count: u32, database: fc.nat(15), prefix: fc.constantFrom(undefined, Buffer.from('p')) },
+        plain,
       ),
+      (request) =>
+        assert.equal(
+          CURSOR_SCAN.request.decode(CURSOR_SCAN.request.encode({ primaryVersion: 1, query: request })).query,
+          request,
+        ),
     ),
   )
 })

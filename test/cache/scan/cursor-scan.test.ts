@@ -4,12 +4,12 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { SlotPage } from '../../../src/cache/cache.ts'
+import type { ScannedKey, SlotPage } from '../../../src/cache/cache.ts'
 import { SCANNED_PER_TURN } from '../../../src/cache/scan/scan-buffer.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
 import type { Store } from '../../../src/store/index.ts'
-import { CacheCluster, NAMES, numbered, TIMEOUT_MS } from '../cache-cluster.ts'
+import { CacheCluster, NAMES, numbered, TIMEOUT_MS, textOf } from '../cache-cluster.ts'
 
 const test = suite('cursor scan')
 
@@ -41,7 +41,7 @@ test('a page has about as many keys as requested', () => {
   }
 })
 
-test('entries have no values, and stay valid', () => {
+test('the keys of a page stay valid', () => {
   const cluster = new CacheCluster()
   cluster.put(numbered(200))
   const page = cluster.page(0, 100_000)
@@ -49,13 +49,37 @@ test('entries have no values, and stay valid', () => {
   for (const name of NAMES) cluster.member(name).store.clear()
   cluster.put(numbered(200, 'other:'))
   same(
-    page.entries.map((entry) => entry.keyBytes().toString()),
+    page.entries.map((entry) => textOf(entry)),
     numbered(200),
   )
-  for (const entry of page.entries) {
-    assert.is(entry.valueBytes().length, 0)
-    assert.ok(entry.ms > 0)
+})
+
+test('keys without the prefix count towards a page, but no member returns them', () => {
+  const cluster = new CacheCluster()
+  cluster.put([...numbered(3000), ...numbered(30, 'rare:'), ...numbered(1500, 'rare{tag}'), ...numbered(1500, '{tag}')])
+  const keys: string[] = []
+  let pages = 0
+  for (let cursor = 0; pages === 0 || cursor !== 0; pages++) {
+    const page = cluster.page(cursor, 100, 'a', 'rare') as SlotPage<ScannedKey>
+    keys.push(...page.entries.map(textOf))
+    cursor = page.cursor
   }
+  same(keys, [...numbered(30, 'rare:'), ...numbered(1500, 'rare{tag}')])
+  assert.is(pages, cluster.scanAll(100).pages)
+})
+
+test('a scan does not look at empty slots', () => {
+  const cluster = new CacheCluster(['a'])
+  cluster.put(numbered(3))
+  const { store } = cluster.member('a')
+  const slotLive = store.slotLive.bind(store)
+  let looks = 0
+  store.slotLive = (slot, database) => {
+    looks++
+    return slotLive(slot, database)
+  }
+  same(cluster.scanAll(10).keys, numbered(3))
+  assert.is(looks, 3)
 })
 
 test('tombstones, expired entries and replicas are not returned', () => {
@@ -208,7 +232,7 @@ test('a scan returns all keys that existed at its start, whatever other scans ha
   const readPage = (cursor: number, seenKeys: Set<string>): number => {
     const page = cluster.page(cursor, 100)
     if (typeof page === 'string') throw new Error(page)
-    for (const entry of page.entries) seenKeys.add(entry.keyBytes().toString())
+    for (const entry of page.entries) seenKeys.add(textOf(entry))
     return page.cursor
   }
   // Added somewhere in the slot together with other keys.
@@ -239,16 +263,16 @@ test('a scan that reduces its count within a slot returns all keys that existed 
   const early = numbered(1500, `{tag}${'long'.repeat(250)}`)
   cluster.put(early)
   let cursor = 0
-  for (let i = 0; i < 5; i++) cursor = (cluster.page(cursor, 10) as SlotPage).cursor
+  for (let i = 0; i < 5; i++) cursor = (cluster.page(cursor, 10) as SlotPage<ScannedKey>).cursor
   const late = numbered(100, '{tag}late')
   cluster.put(late)
   // The whole slot does not fit into a page.
-  let page = cluster.page(0, 2000) as SlotPage
+  let page = cluster.page(0, 2000) as SlotPage<ScannedKey>
   assert.is(Math.floor(page.cursor / 4096), slotOf(Buffer.from('{tag}')))
-  const seenKeys = page.entries.map((entry) => entry.keyBytes().toString())
+  const seenKeys = page.entries.map((entry) => textOf(entry))
   while (page.cursor !== 0) {
-    page = cluster.page(page.cursor, 10) as SlotPage
-    seenKeys.push(...page.entries.map((entry) => entry.keyBytes().toString()))
+    page = cluster.page(page.cursor, 10) as SlotPage<ScannedKey>
+    seenKeys.push(...page.entries.map((entry) => textOf(entry)))
   }
   same(seenKeys, [...early, ...late])
 })
@@ -265,7 +289,7 @@ test('a large slot that was transferred away and back is read again', () => {
   cluster.put(keys)
   // An earlier scan through `b` leaves its buffer there.
   let cursor = 0
-  for (let i = 0; i < 5 || cursor === 0; i++) cursor = (cluster.page(cursor, 100) as SlotPage).cursor
+  for (let i = 0; i < 5 || cursor === 0; i++) cursor = (cluster.page(cursor, 100) as SlotPage<ScannedKey>).cursor
   const late = numbered(2000, '{tag}late')
   cluster.put(late)
   // Another scan starts at `a` and continues at `b`.
@@ -273,14 +297,14 @@ test('a large slot that was transferred away and back is read again', () => {
   const seenKeys = new Set<string>()
   cursor = 0
   for (let i = 0; i < 5; i++) {
-    const page = cluster.page(cursor, 100) as SlotPage
-    for (const entry of page.entries) seenKeys.add(entry.keyBytes().toString())
+    const page = cluster.page(cursor, 100) as SlotPage<ScannedKey>
+    for (const entry of page.entries) seenKeys.add(textOf(entry))
     cursor = page.cursor
   }
   serve('b')
   while (cursor !== 0) {
-    const page = cluster.page(cursor, 100) as SlotPage
-    for (const entry of page.entries) seenKeys.add(entry.keyBytes().toString())
+    const page = cluster.page(cursor, 100) as SlotPage<ScannedKey>
+    for (const entry of page.entries) seenKeys.add(textOf(entry))
     cursor = page.cursor
   }
   same([...seenKeys], [...keys, ...late])
@@ -293,7 +317,7 @@ test('a slot that is transferred during its scan is read at the new primary', ()
   cluster.owners[slot] = 'b'
   cluster.settle()
   cluster.put(keys)
-  const before = (cluster.page(0, 100) as SlotPage).cursor
+  const before = (cluster.page(0, 100) as SlotPage<ScannedKey>).cursor
   assert.is(before, slot * 4096)
   const { store } = cluster.member('b')
   const scanSlot = store.scanSlot.bind(store)
@@ -305,7 +329,7 @@ test('a slot that is transferred during its scan is read at the new primary', ()
     }
     return scanSlot(of, token, visit)
   }
-  const page = cluster.page(before, 100) as SlotPage
+  const page = cluster.page(before, 100) as SlotPage<ScannedKey>
   assert.is(scans, 3, 'the old primary stops reading')
   assert.ok(page.entries.length > 0)
   same(cluster.scanAll(1000).keys, keys)

@@ -41,8 +41,16 @@ test('a long list of keys counts for one part, unless it is executed at once', (
 })
 
 test('a command that asks all members counts for 64 keys', () => {
-  for (const name of ['KEYS', 'SCAN', 'SEARCH', 'EXPORT', 'INVALIDATE', 'FLUSH', 'FLUSHALL', 'FLUSHDB'])
+  for (const name of ['KEYS', 'SEARCH', 'EXPORT', 'INVALIDATE', 'FLUSH', 'FLUSHALL', 'FLUSHDB'])
     assert.is(work(name), 64, name)
+})
+
+test('SCAN counts for an eighth of its COUNT, and at least for 16 keys', () => {
+  const counts = ['', ' COUNT x', ' COUNT 1 MATCH COUNT COUNT 800', ' COUNT 99999999']
+  assert.equal(
+    counts.map((options) => work(`SCAN 0${options}`)),
+    [16, 16, 100, 1250],
+  )
 })
 
 test('a script counts for its keys or an eighth of its arguments, and at least for one key', () => {
