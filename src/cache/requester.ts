@@ -27,6 +27,22 @@ export interface Requester {
    * need not wait for the disk.
    */
   readonly syncsLater?: boolean
+  /** Set if the client may begin a transaction over several slots before the last one has ended. */
+  readonly chain?: Chain
+}
+
+/**
+ * A client's unanswered transactions over several slots. `locks/transaction-groups.ts` keeps their
+ * order. Meanwhile the client may begin only further transactions, which join the chain.
+ */
+export interface Chain {
+  /** Identifies the latest of these transactions. `null` if there is none. */
+  last: object | null
+}
+
+/** Whether the client's next transaction must join a chain. */
+export function isChained(requester: Requester | null): boolean {
+  return requester?.chain?.last != null
 }
 
 /** Whether a request must be dropped after a wait of `waitedMs`. */

@@ -21,23 +21,22 @@
  *
  * No other request sees a state in between. If a lock is refused or expires, nothing has been
  * written, and the transaction starts again. If a member or a connection fails during step 3, a
- * part may have been written, and the error says so.
+ * part may have been written, and the error says so. Concurrent transactions of one member take
+ * these steps together (`transaction-groups.ts`).
  */
 
 import type { ValueOf } from '../../lib/protobuf.ts'
 import { CacheError } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
-import type { Timing } from '../../model/timing.ts'
-import type { KeyFinding } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { unchangedError } from '../execute/executor.ts'
 import { isCutOff, writesRefused } from '../execute/operation-check.ts'
-import type { OperationRunner } from '../execute/operation-runner.ts'
 import type { WriteGate } from '../execute/write-gate.ts'
-import { AckMode, type Requester } from '../operation.ts'
+import { AckMode } from '../operation.ts'
 import {
   CONFIRM_SHARE,
   EXTEND_WAIT_MS,
+  GROUP_WAIT_MS,
   LOCK_MS,
   MAX_FINDING_MS,
   MAX_LOCK_WAIT_MS,
@@ -51,12 +50,13 @@ import { EXTEND_LOCK, LOCK, type LockedWrite, SPECULATE, UNLOCK } from '../remot
 import { type CallDone, gather, MemberCalls } from '../remote/member-calls.ts'
 import type { ReplicaReads } from '../replica-reads.ts'
 import { isAbandoned } from '../requester.ts'
-import { type ResponseRoom, UNKNOWN_BYTES, whenRoom } from '../response-room.ts'
+import { UNKNOWN_BYTES, whenRoom } from '../response-room.ts'
 import { LockedEntries, LockedRunner, tooManyKeys } from './locked-entries.ts'
+import type { CrossSlotRequest, StartedRequest } from './locked-request.ts'
 import { type Primaries, primaryOf } from './primaries.ts'
 import type { RemoteCollection } from './remote-collection.ts'
 import { LARGE_VALUES, type LockResponse, type SlotLocks, tooLarge } from './slot-locks.ts'
-import { type LeaveQueue, queueOf, TransactionQueues } from './transaction-queues.ts'
+import { TransactionGroups } from './transaction-groups.ts'
 
 /**
  * An upper bound for the bytes that one write needs in a message for its timestamps and length
@@ -64,32 +64,8 @@ import { type LeaveQueue, queueOf, TransactionQueues } from './transaction-queue
  */
 const WRITE_OVERHEAD_BYTES = 96
 
-export interface CrossSlotRequest {
-  /** The keys that `run` may use. */
-  readonly keys: readonly Buffer[]
-  /** If set, `run` may use further keys. */
-  readonly finding?: KeyFinding | undefined
-  readonly ack: AckMode
-  readonly requester: Requester | null
-  /**
-   * Reserves response memory for the results of the transaction. If `null`, nothing is reserved.
-   */
-  readonly room: ResponseRoom | null
-  readonly timing: Timing | null
-  /**
-   * Executes the transaction's operations. May be called several times, and only the writes of the
-   * last call are committed.
-   */
-  readonly run: (operations: OperationRunner) => void
-  /** Called once, at the latest after the timeout, which `transaction-queues.ts` can extend. */
-  readonly done: (error: CacheError | null) => void
-}
-
-interface StartedRequest extends CrossSlotRequest {
-  readonly leaveQueue: LeaveQueue
-  /** When the timeout began. It starts again whenever a rival in the queue succeeds. */
-  readonly sinceMs: () => number
-}
+/** The end of a group's only attempt. No client gets this error. */
+const GROUP_FAILED = new CacheError('TRY_AGAIN', 'the group could not commit: nothing was written')
 
 interface Attempt {
   request: StartedRequest
@@ -116,7 +92,7 @@ export class CrossSlotTransactions {
   readonly #gate: WriteGate
   readonly #replicaReads: ReplicaReads
   readonly #calls: MemberCalls
-  readonly #queues: TransactionQueues
+  readonly #groups: TransactionGroups
   readonly #primaries: Primaries
 
   constructor(context: Context, locks: SlotLocks, primaries: Primaries, replicaReads: ReplicaReads, gate: WriteGate) {
@@ -125,26 +101,25 @@ export class CrossSlotTransactions {
     this.#context = context
     this.#locks = locks
     this.#calls = new MemberCalls(context.calls)
-    this.#queues = new TransactionQueues(context.clock)
+    this.#groups = new TransactionGroups(context.clock, (request) => this.#attempt(request))
     this.#primaries = primaries
   }
 
   run(request: CrossSlotRequest): void {
+    request.timing?.wait('lock')
+    this.#groups.add(request)
+  }
+
+  #runAgain(request: StartedRequest): void {
+    request.timing?.wait('lock')
+    this.#groups.addAgain(request)
+  }
+
+  #attempt(request: StartedRequest): void {
     if (request.keys.length > MAX_LOCKED_KEYS) {
       request.done(tooManyKeys())
       return
     }
-    request.timing?.wait('lock')
-    this.#queues.enter(queueOf(request.keys, request.finding !== undefined), (sinceMs, leaveQueue) => {
-      const done = (error: CacheError | null): void => {
-        leaveQueue(error === null)
-        request.done(error)
-      }
-      this.#attempt({ ...request, done, leaveQueue, sinceMs })
-    })
-  }
-
-  #attempt(request: StartedRequest): void {
     const { clock, forwardTimeoutMs, ownership, store } = this.#context
     const deadlineMs = request.sinceMs() + forwardTimeoutMs
     if (isCutOff(ownership) && request.keys.length > 0) {
@@ -180,7 +155,7 @@ export class CrossSlotTransactions {
    * which stay at their primaries. The real results are then fetched, and the transaction is
    * executed again.
    */
-  #execute(attempt: Attempt, operations: OperationRunner): void {
+  #execute(attempt: Attempt, operations: LockedRunner): void {
     const { clock, forwardTimeoutMs, hybrid } = this.#context
     const { request, deadlineMs, entries, keys } = attempt
     const startedMs = clock.now()
@@ -197,7 +172,7 @@ export class CrossSlotTransactions {
     if (room?.take(UNKNOWN_BYTES) === false) {
       this.#unlockAll(attempt, keys.length)
       request.leaveQueue(false)
-      whenRoom(clock, { room, requester, timing, fail: done }, UNKNOWN_BYTES, () => this.run(request))
+      whenRoom(clock, { room, requester, timing, fail: done }, UNKNOWN_BYTES, () => this.#runAgain(request))
       return
     }
     request.timing?.enter('execute')
@@ -232,7 +207,7 @@ export class CrossSlotTransactions {
     if (keys.length === 0) {
       // Nothing is locked yet, so the script can wait in the queue. One without keys never does.
       request.leaveQueue(false)
-      this.run(request)
+      this.#runAgain(request)
       return
     }
     const byPrimary = this.#byPrimary(found)
@@ -267,11 +242,13 @@ export class CrossSlotTransactions {
   /**
    * Fetches the real results of the collection commands that the transaction's last execution could
    * only predict. The primaries of the collections compute these results by speculative execution.
-   * The transaction's other primaries are called too, because the call renews their locks.
+   * If the locks are ageing, the other primaries are called too, because the call renews them.
    */
   #speculate(attempt: Attempt, predicted: readonly RemoteCollection[], done: () => void): void {
     const sentMs = this.#context.clock.now()
+    const renewsAll = sentMs - attempt.lockedMs > LOCK_MS / 4
     attempt.request.timing?.enter('forward')
+    let hasCalled = false
     const ask = ([name, keys]: Attempt['keys'][number], asked: (result: Reply<void>) => void): void => {
       const slots = new Set(keys.map((key) => slotOf(key)))
       const own = predicted.filter(({ entry }) => slots.has(slotOf(entry.keyBytes())))
@@ -284,24 +261,29 @@ export class CrossSlotTransactions {
           asked()
         }
       }
-      if (name === this.#context.name()) answered(null, this.#locks.speculate(request))
-      else this.#calls.call(name, SPECULATE, request, LOCK_MS, answered, true)
+      if (own.length === 0 && !renewsAll) asked()
+      else if (name === this.#context.name()) answered(null, this.#locks.speculate(request))
+      else {
+        hasCalled = true
+        this.#calls.call(name, SPECULATE, request, LOCK_MS, answered, true)
+      }
     }
     gather(attempt.keys, ask, (results) => {
       if (results.some((result) => result !== undefined))
         this.#abort(attempt, attempt.keys.length, results.find((result) => result instanceof CacheError) ?? null)
       else {
-        attempt.lockedMs = sentMs
-        // If this member is the only primary, all calls have returned synchronously. Yield to the
-        // event loop, so that a transaction that is executed many times does not block it.
-        if (attempt.keys.every(([name]) => name === this.#context.name())) this.#context.clock.soon(done)
-        else done()
+        if (renewsAll) attempt.lockedMs = sentMs
+        // Without a call to another member, yield to the event loop, so that a transaction that is
+        // executed many times does not block it.
+        if (hasCalled) done()
+        else this.#context.clock.soon(done)
       }
     })
   }
 
   #retry(request: StartedRequest): void {
-    this.#context.clock.after(TRANSACTION_RETRY_MS, () => this.#attempt(request))
+    if (request.isGroup) request.done(GROUP_FAILED)
+    else this.#context.clock.after(TRANSACTION_RETRY_MS, () => this.#attempt(request))
   }
 
   /**
@@ -325,7 +307,14 @@ export class CrossSlotTransactions {
     }
     const [name, keys] = next
     const waitMs = i === 0 ? Math.max(0, attempt.deadlineMs - this.#context.clock.now()) : LOCK_MS / 2
+    let isAnswered = false
+    const patience = attempt.request.isGroup
+      ? this.#context.clock.after(GROUP_WAIT_MS, () => locked('lost', null))
+      : null
     const locked: CallDone<LockResponse> = (_failure, reply) => {
+      if (isAnswered) return
+      isAnswered = true
+      patience?.cancel()
       if (reply === null || reply === 'refused') {
         // Unlock this primary too: it may have granted the lock even though no response has
         // arrived.
@@ -360,7 +349,7 @@ export class CrossSlotTransactions {
 
   /**
    * Sends each primary the entries that were written to its slots, and releases its locks.
-   * Primaries without writes are called too, to release their locks.
+   * The other primaries are called too, but nobody waits for their responses.
    */
   #commit(attempt: Attempt): void {
     const { clock, forwardTimeoutMs, limits } = this.#context
@@ -389,9 +378,11 @@ export class CrossSlotTransactions {
       { name, writes, idleKeys }: (typeof byPrimary)[number],
       done: (results: Reply<void>[]) => void,
     ): void => {
-      this.#unlock(name, { id, ack: request.ack, ackMs, writes, idleKeys }, forwardTimeoutMs, (result) =>
-        done(writes.length > 0 ? [result] : []),
-      )
+      const isAwaited = writes.length + idleKeys.length > 0
+      this.#unlock(name, { id, ack: request.ack, ackMs, writes, idleKeys }, forwardTimeoutMs, (result) => {
+        if (isAwaited) done(writes.length > 0 ? [result] : [])
+      })
+      if (!isAwaited) done([])
     }
     gather(byPrimary, commit, (parts) => {
       const results = parts.flat()
@@ -399,7 +390,8 @@ export class CrossSlotTransactions {
       // Record a write for every key of the transaction, so that later reads avoid replicas that
       // lack it. Keys that have not changed are included: after deleting a missing key, the
       // client must not read an old value of that key from a stale replica.
-      for (const key of request.keys) this.#replicaReads.keyWritten(slotOf(key), key, 0, key.length, nowMs)
+      if (request.writes)
+        for (const key of request.keys) this.#replicaReads.keyWritten(slotOf(key), key, 0, key.length, nowMs)
       if (results.length > 0 && results.every((result) => result === 'refused')) this.#retry(request)
       else request.done(errorOf(results))
     })

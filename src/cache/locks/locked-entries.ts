@@ -36,7 +36,7 @@ export class LockedEntries
     Writes
 {
   readonly commands: RemoteCommands = new RemoteCommands()
-  /** The keys that the transaction has declared, as latin1. It may use no others. */
+  /** The locked keys, as latin1. Operations may use no others. */
   readonly #keys = new Set<string>()
   /**
    * Two maps of the transaction's entries, by key (as latin1). `#locked` holds the entries as the
@@ -47,10 +47,14 @@ export class LockedEntries
   readonly #entries = new Map<string, Entry>()
   readonly #remote = new Map<string, RemoteCollection>()
   /**
-   * The writes to commit, by key. A key normally has one write, its final entry. A large collection
-   * that has stayed at its primary has one delta for each change.
+   * The writes of the running transaction, by key. A key normally has one write, its final entry. A
+   * large collection that has stayed at its primary has one delta for each change.
    */
   readonly #written = new Map<string, LockedWrite[]>()
+  /** The writes of the group's earlier transactions. Each is committed, because it has an event. */
+  #earlier: LockedWrite[] = []
+  /** The large collections that this round has replaced, so that no delta applies to them. */
+  readonly #replaced = new Set<string>()
   /**
    * An atomic unit that exists only because `OperationRunner` requires one. At the commit, each
    * primary applies the writes in an atomic unit of its own.
@@ -67,7 +71,11 @@ export class LockedEntries
    * changes of the key.
    */
   readonly missing: Store['missing'] = {
-    versionOf: (key) => this.#missing.get(key.toString('latin1')) ?? null,
+    versionOf: (key) => {
+      const name = key.toString('latin1')
+      // An earlier transaction of the group may have created and deleted the key.
+      return this.#entries.get(name) === this.#locked.get(name) ? (this.#missing.get(name) ?? null) : null
+    },
     watch: (_key, _term, unused) => unused,
   }
   readonly rules: Store['rules']
@@ -101,11 +109,11 @@ export class LockedEntries
   }
 
   get hasWrites(): boolean {
-    return this.#written.size > 0
+    return this.#written.size + this.#earlier.length > 0
   }
 
   get written(): LockedWrite[] {
-    return [...this.#written.values()].flat()
+    return this.#earlier.concat([...this.#written.values()].flat())
   }
 
   /**
@@ -156,6 +164,8 @@ export class LockedEntries
     if (Math.abs(nowMs - this.nowMs) > LOCK_MS / 2) this.nowMs = nowMs
     this.#entries.clear()
     this.#written.clear()
+    this.#earlier = []
+    this.#replaced.clear()
     this.idleKeys = []
     this.unlockedKeys.clear()
     this.#blindOperations = 0
@@ -165,6 +175,14 @@ export class LockedEntries
       const mayChangeInPlace = isCollection(entry.kind) && !this.commands.collections.has(entry.value)
       this.#entries.set(name, mayChangeInPlace ? entry.copy() : entry)
     }
+  }
+
+  /** Starts the next transaction of a group. */
+  beginTransaction(): void {
+    // The entries are copied, because a later transaction may change a collection in place.
+    for (const write of [...this.#written.values()].flat())
+      this.#earlier.push(isCollection(write.entry.kind) ? { ...write, entry: write.entry.copy() } : write)
+    this.#written.clear()
   }
 
   isDeclared({ key, keyStart, keyEnd }: Operation): boolean {
@@ -262,9 +280,10 @@ export class LockedEntries
     else copy = value === old.value ? withoutValue().setValue(value, valueStart, valueEnd) : entry.copy()
     this.#entries.set(name, copy)
     const earlier = this.#written.get(name) ?? []
-    if (delta === undefined || !this.#remote.has(name) || earlier[0]?.delta === null)
+    if (delta === undefined || !this.#remote.has(name) || this.#replaced.has(name)) {
       this.#written.set(name, [{ entry: copy, event, origin, delta: null }])
-    else {
+      if (this.#remote.has(name)) this.#replaced.add(name)
+    } else {
       const command = Buffer.from(delta.command.subarray(delta.start, delta.end))
       earlier.push({ entry: withoutValue(), event, origin, delta: new Delta().set(delta, command, 0, command.length) })
       this.#written.set(name, earlier)
@@ -285,6 +304,11 @@ export class LockedRunner extends OperationRunner {
     super(entries, entries, hybrid, name, limits.maxValueBytes, undefined, entries.commands)
     this.#entries = entries
     this.#findsKeys = findsKeys
+  }
+
+  /** See `LockedEntries.beginTransaction`. */
+  beginTransaction(): void {
+    this.#entries.beginTransaction()
   }
 
   override run(operation: Operation, slot: number): Outcome {

@@ -33,7 +33,7 @@ import { type InFlightRequest, NO_ARGUMENTS } from './in-flight-request.ts'
 import { isLong } from './long-command.ts'
 import { executeInParts, executeKeys, type ManyKeysContext } from './many-keys.ts'
 import { execAbortOf, MultiQueue, NOT_QUEUED } from './multi-queue.ts'
-import { mayBlock, overlaps } from './overlap.ts'
+import { mayBlock, overlaps, spansSlots } from './overlap.ts'
 import { adaptTo, type Output, Pipeline, type PipelineContext, rememberKeys } from './pipeline.ts'
 import type { ClusterRedirects } from './redirects.ts'
 import { type Queued, TransactionExecutor } from './transaction.ts'
@@ -204,6 +204,8 @@ export class Dispatcher {
   execute(args: Arguments): boolean {
     this.#isPaused = false
     const command = this.#table.find(args)?.formFor(args.count)
+    const { order } = this.#session
+    if (order.endsInChain && command !== undefined && spansSlots(command, args, this.#session)) order.follow()
     if (
       this.#unrestricted &&
       command !== undefined &&
@@ -234,7 +236,8 @@ export class Dispatcher {
     const queue = this.#queue
     const { watches, database } = this.#session
     if (queue !== null && !NOT_QUEUED.has(command.name)) return true
-    if (queue === null || command.name !== 'exec') return overlaps(command.subcommandFor(args), args, this.#session)
+    if (queue === null || command.name !== 'exec')
+      return overlaps(command.subcommandFor(args), args, this.#session) || spansSlots(command, args, this.#session)
     return queue.overlaps && watches.length === 0 && !(isSharded(database) && queue.messages > 0)
   }
 

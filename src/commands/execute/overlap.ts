@@ -1,7 +1,7 @@
 /**
  * Which commands may begin while earlier commands of their client are unanswered
  * (docs/concepts/pipelines.md). All others are barriers. A command can also turn out to be one
- * later, when its script or its slots are known (`RequestOrder.bar`).
+ * later, when its script or its slots are known (`RequestOrder.makeBarrier`).
  */
 import { isSharded } from '../../model/slot.ts'
 import type { Arguments } from '../arguments.ts'
@@ -27,6 +27,20 @@ export function overlaps(command: ResolvedCommand, args: Arguments, session: Ses
   if (action.kind === 'many') return !isLong(command, args)
   if (action.kind === 'atomic') return !mayBlock(command, args) && slotOfCommand({ command, args, database }) !== null
   return action.kind === 'direct' && action.script !== undefined && (!isSharded(database) || keyAfter(row, args, 0) > 0)
+}
+
+/**
+ * Whether a command is one request on several slots, such as RENAME or SINTER. Such commands are
+ * barriers for all others, but may follow each other in a chain (`RequestOrder.follow`).
+ */
+export function spansSlots(command: ResolvedCommand, args: Arguments, { cache, database }: Session): boolean {
+  const { action } = command
+  if (cache.cluster.alone || !command.accepts(args.count)) return false
+  const isOneRequest =
+    action.kind === 'one' ||
+    (action.kind === 'atomic' && action.steps === undefined && !mayBlock(command, args)) ||
+    (action.kind === 'direct' && action.script !== undefined)
+  return isOneRequest && slotOfCommand({ command, args, database }) === null
 }
 
 /** Whether a command such as BLPOP may wait for other clients. */

@@ -134,8 +134,8 @@ export class Pipeline implements RequestOwner {
   /** Whether a command that overlaps with earlier ones may begin now. */
   get isOpen(): boolean {
     if (this.#head === null) return true
-    const isComplete = this.#order.isComplete || (this.#tail as InFlightRequest).isFinished
-    return isComplete && this.#hasSpace && !this.#readsKeyspace
+    const isAdmitted = this.#order.admitsNext((this.#tail as InFlightRequest).isFinished)
+    return isAdmitted && this.#hasSpace && !this.#readsKeyspace
   }
 
   /** Whether a barrier may begin now, behind others that it cannot affect. */

@@ -9,6 +9,7 @@
 import type { AccessControl, LoggedClient, User } from '../../access/index.ts'
 import type { Cache, Execute } from '../../cache/cache.ts'
 import type { AckMode, Requester } from '../../cache/operation.ts'
+import type { Chain } from '../../cache/requester.ts'
 import type { ResponseRoom } from '../../cache/response-room.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { CacheError } from '../../model/errors.ts'
@@ -435,6 +436,10 @@ export class Session implements Requester, ErrorCounter {
   get order(): RequestOrder {
     this.#order ??= new RequestOrder(this)
     return this.#order
+  }
+
+  get chain(): Chain {
+    return this.order.chain
   }
 
   /**

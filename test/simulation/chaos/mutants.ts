@@ -37,6 +37,32 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'killed-process.test.ts',
     test: 'SET through another member survives the kill of that primary',
   },
+  'chain-loses-order': {
+    consequence: 'a pipelined RENAME overtakes the one before it',
+    rewrites: [
+      { file: 'cache/cluster-cache.ts', find: 'if (isChained(requesterOf(operations))) {', replace: 'if (false) {' },
+    ],
+    file: 'transaction-groups.test.ts',
+    test: 'random pipelines get the replies of one member',
+  },
+  'group-hides-change-from-watch': {
+    consequence: 'EXEC succeeds although its watched key was created and deleted',
+    rewrites: [
+      {
+        file: 'cache/locks/locked-entries.ts',
+        find: 'this.#entries.get(name) === this.#locked.get(name)',
+        replace: 'true',
+      },
+    ],
+    file: 'transaction-groups.test.ts',
+    test: 'WATCH notices that earlier transactions',
+  },
+  'group-waits-for-silent-primary': {
+    consequence: 'a failed node delays transactions that do not need it',
+    rewrites: [{ file: 'cache/locks/cross-slot.ts', find: '= attempt.request.isGroup', replace: '= false' }],
+    file: 'transaction-groups.test.ts',
+    test: 'a silent primary delays the transactions',
+  },
   'reply-before-log': {
     consequence: 'a killed server with a data directory loses acknowledged writes',
     rewrites: [{ file: 'persistence/disk-log.ts', find: 'this.outlet.written = this.changes', replace: 'void 0' }],
