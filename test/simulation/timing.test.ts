@@ -116,7 +116,8 @@ test('another primary reports what a request has waited for', () => {
       () => {},
       () => {},
     )
-    cache.execute(setOf(far, 'v', { ack, timing }), done)
+    // The transaction asks for its locks at the end of this turn.
+    run.clock.soon(() => cache.execute(setOf(far, 'v', { ack, timing }), done))
   })
   assert.is(waitedFor, 'lock')
 })
