@@ -33,9 +33,9 @@ export interface RequestOptions {
    * The key by which the request is routed. It is set only if all commands of the request use this
    * one key.
    */
-  readonly key?: string | Uint8Array
+  readonly key?: string | Uint8Array | undefined
   /** If true, the request fails immediately instead of waiting for an unresponsive member. */
-  readonly impatient?: boolean
+  readonly impatient?: boolean | undefined
   /** True for an internal request of the client, which does not keep the process running. */
   readonly background?: boolean
 }
@@ -54,6 +54,8 @@ export class Request {
   lastError: Error | null = null
   /** True once the request has been redirected with MOVED or ASK. */
   redirected = false
+  /** The position in `PendingRequests`. */
+  pendingIndex = -1
   /** Called once when the promise is settled. */
   onSettled: (() => void) | null = null
 

@@ -38,11 +38,19 @@ const MAX_DEPTH = 8
 const CR = 0x0d
 const LF = 0x0a
 const LINE_END_BYTES = 2
+const STAR = 0x2a
+const DOLLAR = 0x24
+const MINUS = 0x2d
+const ZERO = 0x30
+/** Up to this length, a loop copies bytes faster than a call into Node's native code. */
+const SHORT_BYTES = 24
 /** The bytes that DUMP adds around a string value: type, length, version and checksum. */
 const DUMP_FRAME_BYTES = 16
 const EMPTY = Buffer.alloc(0)
 const INTEGER = /^[+-]?\d{1,19}$/
-const LENGTH = /^(?:-1|\d{1,10})$/
+/** Every number with this many digits is exact. */
+const EXACT_DIGITS = 15
+const LENGTH_DIGITS = 10
 
 export interface Payload {
   readonly bytes: Buffer
@@ -77,14 +85,14 @@ export function encodeCommands(commands: readonly (readonly Argument[])[]): Payl
   let at = 0
   let next = 0
   for (const command of commands) {
-    at += encoded.write(`*${command.length}\r\n`, at, 'latin1')
+    at = writeHead(encoded, at, STAR, command.length)
     for (const end = next + command.length; next < end; next++) {
       const { word, length } = words[next] as (typeof words)[number]
-      at += encoded.write(`$${length}\r\n`, at, 'latin1')
-      if (typeof word === 'string') encoded.write(word, at, 'utf8')
-      else encoded.set(word, at)
-      at += length
-      at += encoded.write('\r\n', at, 'latin1')
+      at = writeHead(encoded, at, DOLLAR, length)
+      if (typeof word !== 'string') encoded.set(word, at)
+      else if (length > SHORT_BYTES || length > word.length) encoded.write(word, at)
+      else for (let i = 0; i < length; i++) encoded[at + i] = word.charCodeAt(i)
+      at = writeLineEnd(encoded, at + length)
     }
   }
   return { bytes: encoded, longestBytes }
@@ -103,7 +111,23 @@ function wordOf(argument: Argument): string | Uint8Array {
 
 /** Length of a header such as `*123\r\n`. */
 function headBytes(count: number): number {
-  return 1 + String(count).length + LINE_END_BYTES
+  let digits = 1
+  for (let limit = 10; limit <= count; limit *= 10) digits++
+  return 1 + digits + LINE_END_BYTES
+}
+
+/** Returns the position after the header. */
+function writeHead(to: Buffer, at: number, type: number, count: number): number {
+  const end = at + headBytes(count) - LINE_END_BYTES
+  to[at] = type
+  for (let i = end - 1, rest = count; i > at; i--, rest = Math.floor(rest / 10)) to[i] = ZERO + (rest % 10)
+  return writeLineEnd(to, end)
+}
+
+function writeLineEnd(to: Buffer, at: number): number {
+  to[at] = CR
+  to[at + 1] = LF
+  return at + LINE_END_BYTES
 }
 
 export class ReplyDecoder {
@@ -112,11 +136,9 @@ export class ReplyDecoder {
   readonly #onPush: (items: readonly Reply[]) => void
   /** The first bytes of a RESP line whose end has not arrived yet. */
   #line: Buffer = EMPTY
-  /**
-   * The buffer of the bulk string that is being received, including its line end. Null between
-   * strings.
-   */
+  /** The buffer of the bulk string that is being received. Null between strings. */
   #bulk: Buffer | null = null
+  /** The received bytes of that string and of its line end. */
   #filled = 0
   /**
    * The stack of nested arrays whose elements have not all arrived yet, with the innermost array
@@ -141,75 +163,79 @@ export class ReplyDecoder {
 
   /**
    * Decodes the next bytes from the socket. After a `ProtocolError`, the decoder must not be used
-   * again. It keeps no reference to `chunk`, except for an incomplete line.
+   * again. It keeps no reference to `chunk`.
    */
   push(chunk: Buffer): void {
     let at = 0
-    while (at < chunk.length) {
-      if (this.#bulk !== null) {
-        at += this.#fill(this.#bulk, chunk, at)
-        continue
-      }
-      const end = chunk.indexOf(LF, at)
-      const part = chunk.subarray(at, end === -1 ? chunk.length : end)
-      if (this.#line.length + part.length > MAX_LINE_BYTES)
-        throw new ProtocolError(`the server sent a line of more than ${MAX_LINE_BYTES} bytes`)
-      const line = this.#line.length === 0 ? part : Buffer.concat([this.#line, part])
-      if (end === -1) {
-        this.#line = line
-        return
-      }
-      this.#line = EMPTY
-      at = end + 1
-      if (line[line.length - 1] !== CR) throw new ProtocolError('the server sent a line that does not end with CR LF')
-      this.#count(line.length + 1)
-      this.#readLine(line.subarray(0, -1))
-    }
+    while (at < chunk.length) at = this.#bulk === null ? this.#takeLine(chunk, at) : this.#fill(this.#bulk, chunk, at)
   }
 
-  #fill(bulk: Buffer, chunk: Buffer, at: number): number {
-    const copied = chunk.copy(bulk, this.#filled, at)
-    this.#filled += copied
-    if (this.#filled === bulk.length) {
-      const end = bulk.length - LINE_END_BYTES
-      if (bulk[end] !== CR || bulk[end + 1] !== LF)
+  /** Like `#fill`, returns the position of the first byte that it has not used. */
+  #takeLine(chunk: Buffer, at: number): number {
+    let end = at
+    while (end < chunk.length && chunk[end] !== LF) end++
+    if (this.#line.length + end - at > MAX_LINE_BYTES)
+      throw new ProtocolError(`the server sent a line of more than ${MAX_LINE_BYTES} bytes`)
+    if (end < chunk.length && this.#line.length === 0) this.#readLine(chunk, at, end)
+    else {
+      const line = Buffer.concat([this.#line, chunk.subarray(at, end)])
+      this.#line = end < chunk.length ? EMPTY : line
+      if (end < chunk.length) this.#readLine(line, 0, line.length)
+    }
+    return end + 1
+  }
+
+  #fill(bulk: Buffer, chunk: Buffer, start: number): number {
+    const filled = this.#filled
+    const bytes = Math.max(0, Math.min(bulk.length - filled, chunk.length - start))
+    if (bytes > SHORT_BYTES) chunk.copy(bulk, filled, start)
+    else for (let i = 0; i < bytes; i++) bulk[filled + i] = chunk[start + i] as number
+    this.#filled += bytes
+    let at = start + bytes
+    for (; at < chunk.length && this.#filled < bulk.length + LINE_END_BYTES; at++)
+      if (chunk[at] !== (this.#filled++ === bulk.length ? CR : LF))
         throw new ProtocolError('the server sent a value longer than its declared length')
+    if (this.#filled === bulk.length + LINE_END_BYTES) {
       this.#bulk = null
-      this.#emit(bulk.subarray(0, end))
+      this.#emit(bulk)
     }
-    return copied
+    return at
   }
 
-  #readLine(line: Buffer): void {
-    const rest = line.toString('utf8', 1)
-    switch (line[0]) {
+  /** Reads the line that begins at `at`, and whose line feed is at `lineFeedAt`. */
+  #readLine(bytes: Buffer, at: number, lineFeedAt: number): void {
+    const start = at + 1
+    const end = lineFeedAt - 1
+    if (end < at || bytes[end] !== CR) throw new ProtocolError('the server sent a line that does not end with CR LF')
+    this.#count(lineFeedAt + 1 - at)
+    switch (bytes[at]) {
       case 0x2b: // +
-        this.#emit(rest)
+        this.#emit(bytes.toString('utf8', start, end))
         break
-      case 0x2d: // -
-        this.#emit(serverErrorOf(rest))
+      case MINUS:
+        this.#emit(serverErrorOf(bytes.toString('utf8', start, end)))
         break
       case 0x3a: // :
-        this.#emit(readInteger(rest))
+        this.#emit(readInteger(bytes, start, end))
         break
-      case 0x24: // $
-        this.#beginBulk(readLength(rest))
+      case DOLLAR:
+        this.#beginBulk(readLength(bytes, start, end))
         break
-      case 0x2a: // *
-        this.#beginArray(readLength(rest), false)
+      case STAR:
+        this.#beginArray(readLength(bytes, start, end), false)
         break
       case 0x25: // %
-        this.#beginArray(2 * readLength(rest), false)
+        this.#beginArray(2 * readLength(bytes, start, end), false)
         break
       case 0x5f: // _
         this.#emit(null)
         break
       case 0x3e: // >
-        this.#beginArray(readLength(rest), true)
+        this.#beginArray(readLength(bytes, start, end), true)
         break
       default:
         throw new ProtocolError(
-          line.toString('latin1', 0, 5) === 'HTTP/'
+          bytes.toString('latin1', at, end).startsWith('HTTP/')
             ? 'this port speaks HTTP: use the port for Redis clients, 6379 by default'
             : 'the server sent an invalid RESP2 reply',
         )
@@ -222,7 +248,7 @@ export class ReplyDecoder {
       return
     }
     this.#count(length + LINE_END_BYTES)
-    this.#bulk = Buffer.allocUnsafe(length + LINE_END_BYTES)
+    this.#bulk = Buffer.allocUnsafe(length)
     this.#filled = 0
   }
 
@@ -263,13 +289,30 @@ export class ReplyDecoder {
   }
 }
 
-function readInteger(text: string): number | bigint {
+function readInteger(bytes: Buffer, start: number, end: number): number | bigint {
+  const small = readDigits(bytes, start, end, EXACT_DIGITS)
+  if (small !== null) return small
+  const text = bytes.toString('latin1', start, end)
   if (!INTEGER.test(text)) throw new ProtocolError('the server sent an invalid integer')
   const number = Number(text)
   return Number.isSafeInteger(number) ? number : BigInt(text)
 }
 
-function readLength(text: string): number {
-  if (!LENGTH.test(text)) throw new ProtocolError('the server sent an invalid length')
-  return Number(text)
+function readLength(bytes: Buffer, start: number, end: number): number {
+  const length = readDigits(bytes, start, end, LENGTH_DIGITS)
+  if (length === null || length < -1) throw new ProtocolError('the server sent an invalid length')
+  return length
+}
+
+/** Returns null unless the range is an integer of at most `maxDigits`, with or without a minus. */
+function readDigits(bytes: Buffer, start: number, end: number, maxDigits: number): number | null {
+  const first = bytes[start] === MINUS ? start + 1 : start
+  if (end <= first || end - first > maxDigits) return null
+  let number = 0
+  for (let at = first; at < end; at++) {
+    const digit = (bytes[at] as number) - ZERO
+    if (digit < 0 || digit > 9) return null
+    number = number * 10 + digit
+  }
+  return first === start ? number : -number
 }

@@ -32,6 +32,7 @@ import {
 } from './errors.ts'
 import type { Settings } from './options.ts'
 import { Outbox } from './outbox.ts'
+import { PendingRequests } from './pending-requests.ts'
 import { ReplicaChoice } from './replica-choice.ts'
 import type { Request } from './request.ts'
 import { type Member, readSlotMap, type SlotMap } from './slot-map.ts'
@@ -87,7 +88,7 @@ export class Router implements ConnectionOwner {
   readonly #outboxes = new Map<string, Outbox>()
   readonly #connections = new Set<Connection>()
   /** All requests that are not settled yet. */
-  readonly #calls = new Set<Request>()
+  readonly #calls = new PendingRequests()
   readonly #counters = { opened: 0, lost: 0, retries: 0 }
   #map: SlotMap | null = null
   #mapReadMs = Number.NEGATIVE_INFINITY
@@ -145,7 +146,7 @@ export class Router implements ConnectionOwner {
   /** Fails the current requests and closes all connections immediately. */
   destroy(): void {
     this.#state = 'closed'
-    for (const request of [...this.#calls]) request.fail(new ClientClosedError(request.touched))
+    for (const request of this.#calls.all()) request.fail(new ClientClosedError(request.touched))
     for (const connection of [...this.#connections]) connection.destroy(new ClientClosedError())
   }
 

@@ -81,7 +81,9 @@ export class Sender {
     checkWhole('the number of commands', commands.length, 1, MAX_COMMANDS)
     const payload = encodeCommands(commands)
     const request = new Request({
-      ...nature,
+      effect: nature.effect,
+      key: nature.key,
+      impatient: nature.impatient,
       payload,
       replies: commands.length,
       clock: this.#settings.clock,
