@@ -15,6 +15,7 @@ import { type ServerInterceptingCallInterface, status } from '@grpc/grpc-js'
 import { writeInPieces } from '../../connections/client-tls.ts'
 import type { Room } from '../../connections/room-queue.ts'
 import type { Reservation } from '../../lib/budget.ts'
+import { NO_BYTES } from '../../lib/bytes.ts'
 import { garbage } from '../../lib/garbage.ts'
 import type { RefusableClient, WorkTicket } from '../../requests/work-limit.ts'
 import type { Connection } from './connection.ts'
@@ -43,7 +44,7 @@ const CANCELLED = { code: status.CANCELLED, details: 'the call has ended' }
  */
 interface CallInternals {
   readonly stream: ServerHttp2Stream
-  readonly decoder: { readonly readPartialMessage: Buffer[] }
+  readonly decoder: { readonly readPartialMessage: Buffer[]; readCompressFlag: Buffer }
   decompressMessage(message: Buffer, encoding: string): Buffer | Promise<Buffer>
 }
 
@@ -98,6 +99,7 @@ export class CallMemory implements RefusableClient {
     this.#stream.once('close', () => {
       this.#report(0, 0)
       this.#release()
+      this.#forgetFrames()
     })
   }
 
@@ -159,8 +161,17 @@ export class CallMemory implements RefusableClient {
   dropFrames(): void {
     this.#stream.removeAllListeners('data')
     this.#stream.read(this.#stream.readableLength)
+    this.#forgetFrames()
+  }
+
+  /**
+   * The objects of an ended call stay in memory until a full garbage collection, because native
+   * code refers to them. Without this, so would the frames of its last message.
+   */
+  #forgetFrames(): void {
     const { decoder } = this.#call as unknown as CallInternals
     decoder.readPartialMessage.length = 0
+    decoder.readCompressFlag = NO_BYTES
   }
 
   /**

@@ -31,7 +31,13 @@ export interface Caller extends Requester {
   readonly cache: UserCache
 }
 
-type Call = ServerUnaryCall<never, unknown> & ServerWritableStream<never, unknown>
+/**
+ * A request in a box, from which its handler takes it. grpc-js keeps the box until a full garbage
+ * collection (`call-memory.ts`), and the keys and values of a request are views of its message.
+ */
+type Box = [request?: unknown]
+
+type Call = ServerUnaryCall<Box, unknown> & ServerWritableStream<Box, unknown>
 
 export interface Method {
   readonly permission: Permission
@@ -44,7 +50,12 @@ export interface Method {
    * Serves one call, and may throw, or reject with, `CacheError`. `callback` sends the response,
    * and is absent if the response is a stream.
    */
-  readonly run: (call: Call, cache: UserCache, callback?: sendUnaryData<unknown>) => void | Promise<void>
+  readonly run: (
+    request: never,
+    call: Call,
+    cache: UserCache,
+    callback?: sendUnaryData<unknown>,
+  ) => void | Promise<void>
 }
 
 /** The methods of a service, by their names in the proto file. */
@@ -57,8 +68,8 @@ export function unary<Request>(
 ): Method {
   return {
     permission,
-    run: async (call, cache, callback) => {
-      const response = await handle(call.request, callerOf(call, cache))
+    run: async (request, call, cache, callback) => {
+      const response = await handle(request, callerOf(call, cache))
       callback?.(null, response)
     },
   }
@@ -74,12 +85,12 @@ export function hotUnary<Request, Response>(
 ): Method {
   return {
     permission,
-    run: (call, cache, callback) => {
+    run: (request, call, cache, callback) => {
       const done: Done<Response> = (error, response) => {
         if (error !== null) callback?.(statusOf(error))
         else callback?.(null, response)
       }
-      handle(call.request, done, callerOf(call, cache))
+      handle(request, done, callerOf(call, cache))
     },
   }
 }
@@ -139,12 +150,13 @@ export function serviceOf(
         else callback(statusOf(error))
       }
       const begin = (): void => {
-        if (keysIn !== undefined) call.request = readRequest(decode, call.request) as never
-        const running = run(call, cache, callback)
+        const sent = call.request.pop()
+        const request = keysIn === undefined ? sent : readRequest(decode, sent as Buffer)
+        const running = run(request as never, call, cache, callback)
         if (running instanceof Promise) running.catch(fail)
       }
       try {
-        cache.whenAdmitted(keysIn?.(call.request) ?? 1, begin)
+        cache.whenAdmitted(keysIn?.(call.request[0] as Buffer) ?? 1, begin)
       } catch (error) {
         fail(error)
       }
@@ -156,7 +168,10 @@ export function serviceOf(
   for (const [name, method] of Object.entries(methods)) {
     const declared = definition[name] as ServiceDefinition[string]
     handlers[name] = handlerOf(method, declared.requestDeserialize)
-    if (method.keysIn !== undefined) served[name] = { ...declared, requestDeserialize: (message) => message }
+    const boxed = (message: Buffer): Box => [
+      method.keysIn === undefined ? declared.requestDeserialize(message) : message,
+    ]
+    served[name] = { ...declared, requestDeserialize: boxed }
   }
   return [served, handlers]
 }

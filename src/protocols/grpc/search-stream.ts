@@ -20,7 +20,7 @@ import { statusOf } from './status.ts'
 
 const MESSAGE_BYTES = 64 * 1024
 
-export type SearchCall = ServerWritableStream<SearchRequest, SearchResponse>
+export type SearchCall = ServerWritableStream<unknown, SearchResponse>
 
 export interface SearchStreamOptions {
   readonly clock: Clock
@@ -37,6 +37,7 @@ export class SearchStream {
   readonly #boundary: ErrorBoundary
   readonly #options: SearchStreamOptions
   readonly #limit: number
+  readonly #hasValues: boolean
   #entries: EntryMessage[] = []
   #bytes = 0
   #count = 0
@@ -45,12 +46,19 @@ export class SearchStream {
   #deadline: Timer | null = null
   #ended = false
 
-  constructor(call: SearchCall, scan: Scan, boundary: ErrorBoundary, options: SearchStreamOptions) {
+  constructor(
+    { limit, values }: SearchRequest,
+    call: SearchCall,
+    scan: Scan,
+    boundary: ErrorBoundary,
+    options: SearchStreamOptions,
+  ) {
     this.#boundary = boundary
     this.#call = call
     this.#scan = scan
     this.#options = { ...options, clock: boundary.clock(options.clock) }
-    this.#limit = call.request.limit === 0 ? Number.POSITIVE_INFINITY : call.request.limit
+    this.#limit = limit === 0 ? Number.POSITIVE_INFINITY : limit
+    this.#hasValues = values
   }
 
   start(): void {
@@ -82,7 +90,7 @@ export class SearchStream {
         this.#finish(this.#lastKey)
         return
       }
-      const refusal = this.#call.request.values ? showAsJson(entry) : null
+      const refusal = this.#hasValues ? showAsJson(entry) : null
       if (refusal !== null) {
         this.#fail(refusal)
         return

@@ -1,8 +1,10 @@
 /** Memory limits of the gRPC server, over HTTP/2 connections whose clients read only on demand. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2'
 import { buffer } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { processHeap } from '../../../src/lib/garbage.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { steady, until } from '../../support/until.ts'
@@ -270,6 +272,25 @@ test('a stream of requests is read no faster than its responses', () =>
     for (let trip = 0; trip < 200; trip++) await new Promise((resolve) => session.ping(resolve))
     assert.ok(stream.writableLength > 0, 'the server has read everything')
     session.destroy()
+  }))
+
+test('the stream of an ended call keeps neither the frames nor the message of its request', () =>
+  withServer({}, async ({ client }) => {
+    const heap = processHeap(() => 0)
+    const liveBytes = (): number => {
+      heap.collect('major')
+      return heap.measure().bufferBytes
+    }
+    const streams: unknown[] = []
+    const keep = (created: unknown): void => void streams.push(created)
+    const value = Buffer.alloc(MIB)
+    const before = liveBytes()
+    subscribe('http2.server.stream.created', keep)
+    for (let i = 0; i < 40; i++) await client.call('Set', { key, value })
+    unsubscribe('http2.server.stream.created', keep)
+    const keptBytes = liveBytes() - before
+    assert.is(streams.length, 40)
+    assert.ok(keptBytes < 20 * MIB, `${keptBytes} bytes`)
   }))
 
 test.run()
