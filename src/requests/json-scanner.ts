@@ -31,23 +31,12 @@ const LITERALS: ReadonlyMap<number, Buffer> = new Map(
   ['true', 'false', 'null'].map((word) => [word.charCodeAt(0), Buffer.from(word)]),
 )
 
-/**
- * A table of JSON escapes: maps the character after a backslash to the byte that it stands for, or
- * to 0 if the escape is invalid.
- */
-const ESCAPES = new Uint8Array(256)
-for (const [letter, byte] of Object.entries({
-  '"': 0x22,
-  '\\': 0x5c,
-  '/': 0x2f,
-  b: 0x08,
-  f: 0x0c,
-  n: 0x0a,
-  r: 0x0d,
-  t: 0x09,
-})) {
-  ESCAPES[letter.charCodeAt(0)] = byte
-}
+/** For each byte, 1 if it makes an escape sequence of two bytes after a backslash. */
+const SHORT_ESCAPES = Uint8Array.from({ length: 256 }, (_, byte) => Number(Buffer.from('"\\/bfnrt').includes(byte)))
+/** The length of an escape sequence such as `\u00e9`. */
+const UNICODE_ESCAPE_BYTES = 6
+/** A string is decoded in pieces of about this size, so that a long one does not fill the heap. */
+const PIECE_BYTES = 16 * 1024
 
 /**
  * Whether the bytes are one JSON value in UTF-8, nested no deeper than `MAX_DEPTH`. White space
@@ -215,9 +204,9 @@ export class JsonScanner {
     this.stringEscaped = true
     if (letter === LOWER_U) {
       if (this.#hex(this.#at + 2) === -1) throw this.error('invalid escape sequence')
-      this.#at += 6
+      this.#at += UNICODE_ESCAPE_BYTES
     } else {
-      if (ESCAPES[letter] === 0) throw this.error('invalid escape sequence')
+      if (SHORT_ESCAPES[letter] === 0) throw this.error('invalid escape sequence')
       this.#at += 2
     }
   }
@@ -240,31 +229,33 @@ export class JsonScanner {
    * large enough, because an escape sequence is never shorter than its character in UTF-8.
    */
   #unescape(start: number, end: number): Buffer {
-    const bytes = this.#bytes
     const out = Buffer.allocUnsafe(end - start)
     let length = 0
     for (let at = start; at < end; ) {
-      const byte = bytes[at] as number
-      if (byte !== BACKSLASH) {
-        out[length++] = byte
-        at++
-      } else if (bytes[at + 1] !== LOWER_U) {
-        out[length++] = ESCAPES[bytes[at + 1] as number] as number
-        at += 2
-      } else {
-        const codeUnit = this.#hex(at + 2)
-        at += 6
-        let point = codeUnit
-        if (codeUnit >= 0xd800 && codeUnit <= 0xdfff) {
-          const low = bytes[at] === BACKSLASH && bytes[at + 1] === LOWER_U ? this.#hex(at + 2) : -1
-          if (codeUnit > 0xdbff || low < 0xdc00 || low > 0xdfff)
-            throw this.error('incomplete surrogate pair in a string before')
-          point = 0x10000 + ((codeUnit - 0xd800) << 10) + low - 0xdc00
-          at += 6
-        }
-        length += out.write(String.fromCodePoint(point), length)
-      }
+      const pieceEnd = at + PIECE_BYTES < end ? this.#boundaryNear(at + PIECE_BYTES, at) : end
+      const text: string = JSON.parse(`"${this.#bytes.toString('utf8', at, pieceEnd)}"`)
+      if (!text.isWellFormed()) throw this.error('incomplete surrogate pair in a string before')
+      length += out.write(text, length)
+      at = pieceEnd
     }
     return out.subarray(0, length)
+  }
+
+  /**
+   * Returns a position near `at` that divides no character, escape sequence or surrogate pair.
+   * `start` is an earlier such position in the same string.
+   */
+  #boundaryNear(at: number, start: number): number {
+    const bytes = this.#bytes
+    while (((bytes[at] as number) & 0xc0) === 0x80) at--
+    let last = at - 1
+    while (last >= at - UNICODE_ESCAPE_BYTES && bytes[last] !== BACKSLASH) last--
+    if (last < at - UNICODE_ESCAPE_BYTES) return at
+    // In a run of backslashes, every second one begins an escape sequence.
+    let first = last
+    while (first > start && bytes[first - 1] === BACKSLASH) first--
+    if ((last - first) % 2 === 1) return at
+    const isLowSurrogate = bytes[last + 1] === LOWER_U && (this.#hex(last + 2) & 0xfc00) === 0xdc00
+    return isLowSurrogate ? last + UNICODE_ESCAPE_BYTES : last
   }
 }

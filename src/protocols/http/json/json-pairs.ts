@@ -32,7 +32,6 @@ export const MAX_PAIRS = 100_000
 export const MAX_KEYS = 10_000
 
 const BASE64_NAME = Buffer.from('$base64')
-const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
 
 /**
  * One call of `PairReader.read` parses at most this many key-value pairs, or at most `SLICE_BYTES`
@@ -303,8 +302,12 @@ function tooLarge(bytes: number, maxValueBytes: number, key: Buffer): CacheError
  */
 export function decodeBase64(scanner: JsonScanner): Buffer {
   const text = scanner.text().toString('latin1')
-  if (text.length % 4 !== 0 || !BASE64.test(text)) throw scanner.error('expected standard base64 with padding')
-  return Buffer.from(text, 'base64')
+  const bytes = Buffer.from(text, 'base64')
+  // Node.js skips invalid characters, which shortens the result. It also accepts the URL alphabet.
+  const isComplete = text.length % 4 === 0 && bytes.length === Buffer.byteLength(text, 'base64')
+  if (!isComplete || text.includes('-') || text.includes('_'))
+    throw scanner.error('expected standard base64 with padding')
+  return bytes
 }
 
 /**

@@ -2,8 +2,8 @@
  * Formats entries as JSON.
  *
  * A JSON value is returned with the bytes that the client sent. A string is quoted. A string that
- * is not UTF-8 becomes `{"$base64":"..."}`, which `POST /set` accepts. Keys and values are not
- * converted to JavaScript strings.
+ * is not UTF-8 becomes `{"$base64":"..."}`, which `POST /set` accepts. A key or value never
+ * becomes a JavaScript string as a whole, unless it is short or becomes base64.
  */
 import { isAscii, isUtf8 } from 'node:buffer'
 import { ByteWriter, copyBytes } from '../../../lib/bytes.ts'
@@ -14,10 +14,8 @@ const BACKSLASH = 0x5c
 export const BASE64_OPEN = Buffer.from('{"$base64":"')
 export const BASE64_CLOSE = Buffer.from('"}')
 
-/** The JSON escape sequence for each byte value, or `undefined` if the byte needs none. */
-const ESCAPED: readonly (Buffer | undefined)[] = Array.from({ length: 256 }, (_, byte) =>
-  needsEscape(byte) ? Buffer.from(JSON.stringify(String.fromCharCode(byte)).slice(1, -1)) : undefined,
-)
+/** Up to this length, a loop finds a byte faster than a call into native code. */
+const SHORT_BYTES = 128
 
 /**
  * A fixed buffer into which long strings are copied, block by block, to be scanned for bytes that
@@ -98,15 +96,15 @@ export function appendString(out: ByteWriter, bytes: Buffer, start: number, end:
 
 /** Appends a part of a JSON string, without quotes. The part may end within a character. */
 export function appendEscaped(out: ByteWriter, bytes: Buffer, start: number, end: number): void {
-  let copied = start
-  for (let at = start; at < end; at++) {
-    const byte = bytes[at] as number
-    if (!needsEscape(byte)) continue
-    if (at > copied) out.raw(bytes, copied, at)
-    out.raw(ESCAPED[byte] as Buffer)
-    copied = at + 1
+  let at = start
+  while (at < end && at - start < SHORT_BYTES && !needsEscape(bytes[at] as number)) at++
+  out.raw(bytes, start, at)
+  for (; at < end; at += BLOCK_BYTES) {
+    // As Latin-1, the bytes of multi-byte characters pass through unchanged.
+    const text = JSON.stringify(bytes.toString('latin1', at, Math.min(end, at + BLOCK_BYTES))).slice(1, -1)
+    const to = out.claim(text.length)
+    out.buffer.write(text, to, 'latin1')
   }
-  if (end > copied) out.raw(bytes, copied, end)
 }
 
 /** Appends the value of an entry to `out` as JSON. */

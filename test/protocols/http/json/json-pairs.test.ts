@@ -10,8 +10,14 @@ import * as assert from 'uvu/assert'
 import type { Limits } from '../../../../src/cache/cache.ts'
 import { ValueKind } from '../../../../src/model/entry.ts'
 import { CacheError } from '../../../../src/model/errors.ts'
-import { MAX_PAIRS, maxElements, maxItems, PairReader } from '../../../../src/protocols/http/json/json-pairs.ts'
-import { MAX_DEPTH } from '../../../../src/requests/json-scanner.ts'
+import {
+  decodeBase64,
+  MAX_PAIRS,
+  maxElements,
+  maxItems,
+  PairReader,
+} from '../../../../src/protocols/http/json/json-pairs.ts'
+import { JsonScanner, MAX_DEPTH } from '../../../../src/requests/json-scanner.ts'
 
 const test = suite('json pairs')
 
@@ -303,6 +309,20 @@ test('maxElements counts the pairs and not the commas in values, and is an upper
   assert.is(count([['SET', 'a', '[[1],[2]]'], ['PING']]), 2)
   assert.is(count({ a: Array(50_000).fill(1) }), 1)
   assert.is(count({ a: Array(50_000).fill(1), b: [1, 2], c: 3 }), 4)
+})
+
+test('base64 is accepted only with the standard alphabet and with padding', () => {
+  const letters = [...'A/=-_ !é']
+  const groups = letters.flatMap((a) =>
+    letters.flatMap((b) => letters.flatMap((c) => letters.map((d) => a + b + c + d))),
+  )
+  for (const text of groups.flatMap((group) => [group, `AAAA${group}`, `${group}AAAA`, group.slice(1)])) {
+    const scanner = new JsonScanner(Buffer.from(`"${text}"`))
+    scanner.string('a value')
+    if (text.length % 4 === 0 && /^[A-Z/]*={0,2}$/.test(text))
+      assert.equal(decodeBase64(scanner), Buffer.from(text, 'base64'))
+    else assert.throws(() => decodeBase64(scanner), /expected standard base64/, text)
+  }
 })
 
 test.run()

@@ -17,7 +17,19 @@ function quoted(text: string): string {
 
 test('every character is escaped as by JSON.stringify', () => {
   const all = Array.from({ length: 0x180 }, (_, point) => String.fromCodePoint(point)).join('')
-  for (const text of ['', 'three', all, '\u2028\u2029', '\u{1f600}', '"', '\\', '\n', 'a"b"\\c\nd'])
+  for (const text of [
+    '',
+    'three',
+    all,
+    '\u2028\u2029',
+    '\u{1f600}',
+    '"',
+    '\\',
+    '\n',
+    'a"b"\\c\nd',
+    all.repeat(100),
+    'é'.repeat(20_000),
+  ])
     assert.is(quoted(text), JSON.stringify(text))
 })
 
