@@ -230,6 +230,33 @@ test('a write that was sent only partly is retried, even if it is not repeatable
     { requestTimeoutMs: 1_000_000 },
   ))
 
+for (const [where, send] of Object.entries({
+  'in the same turn': (client, large) => Promise.all([client.increment('n'), client.set('k', large)]),
+  'in the same pipeline': (client, large) =>
+    client.pipeline([
+      ['INCRBY', 'n', 1],
+      ['SET', 'k', large],
+    ]),
+} satisfies Record<string, (client: JackdawClient, large: Buffer) => Promise<unknown>>))
+  test(`a write that has arrived is not repeated because a later one ${where} was sent only partly`, () =>
+    scene(
+      ([name], peer) => {
+        if (String(name) === 'INCRBY' && peer.number === 1) peer.socket.resetAndDestroy()
+        else peer.send(String(name) === 'INCRBY' ? ':1\r\n' : '+OK\r\n')
+      },
+      async ({ client, server, clock }) => {
+        server.maxValueBytes = 100_000_000
+        await client.ping()
+        const outcome = send(client, Buffer.alloc(16_000_000)).catch((error: unknown) => error)
+        assert.instance(await passing(clock, outcome), OutcomeUnknownError)
+        assert.equal(
+          server.heard.filter((line) => line.includes('INCRBY')),
+          ['1 INCRBY n 1'],
+        )
+      },
+      { requestTimeoutMs: 1_000_000 },
+    ))
+
 test('an idle connection that the server has closed is replaced without an error', () =>
   scene(echo, async ({ client, server }) => {
     await client.get('k')

@@ -5,7 +5,7 @@
  *
  * All requests of one turn of the event loop are sent in one write. A connection is not checked
  * before use. When the connection is lost, it hands all unanswered requests to its
- * `ConnectionOwner`. Each request knows whether it was sent completely. A retired connection
+ * `ConnectionOwner`. Each request knows whether it may have arrived. A retired connection
  * receives no new requests, and closes after the last reply.
  */
 import { connect, isIP, type Socket } from 'node:net'
@@ -88,7 +88,9 @@ export class Connection {
   /** The server's size limit for one argument of a command, in bytes. */
   #maxValueBytes = Number.POSITIVE_INFINITY
   #state: 'greeting' | 'open' | 'retired' | 'closed' = 'greeting'
-  #corked = false
+  /** The requests for the next write, which begins when the previous one has ended. */
+  readonly #unwritten: Request[] = []
+  #isWriting = false
   #watch: Timer | null = null
   #received = false
   #silentChecks = 0
@@ -201,10 +203,9 @@ export class Connection {
     }
     this.#unanswered.push(request)
     request.sent()
-    this.#cork()
-    this.#socket.write(request.payload.bytes, (error) => {
-      if (!error) request.flushed()
-    })
+    this.#unwritten.push(request)
+    if (!this.#isWriting) process.nextTick(() => this.#write())
+    this.#isWriting = true
     if (this.#watch === null) {
       this.#received = true
       this.#checkReplies()
@@ -231,17 +232,26 @@ export class Connection {
   }
 
   /**
-   * Corks the socket until the end of this event-loop turn, so that all requests of the turn are
-   * sent with one system call.
+   * Sends the waiting requests with one system call. If that fails, Node.js does not say how much
+   * was sent. So only the last command has certainly not arrived.
    */
-  #cork(): void {
-    if (this.#corked) return
-    this.#corked = true
+  #write(): void {
+    const requests = this.#unwritten.splice(0)
+    const last = requests.pop()
+    this.#isWriting = last !== undefined
+    if (last === undefined || this.#state === 'closed') return
     this.#socket.cork()
-    process.nextTick(() => {
-      this.#corked = false
-      this.#socket.uncork()
+    for (const request of requests) {
+      request.flushed()
+      this.#socket.write(request.payload.bytes)
+    }
+    if (last.hasSeveralCommands) last.flushed()
+    this.#socket.write(last.payload.bytes, (error) => {
+      if (error) return
+      last.flushed()
+      process.nextTick(() => this.#write())
     })
+    this.#socket.uncork()
   }
 
   #receive(chunk: Buffer): void {

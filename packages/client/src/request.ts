@@ -3,7 +3,7 @@
  *
  * One time limit and one `AbortSignal` cover all attempts of a request. The request also tracks
  * whether the server may have executed it. That is so while it waits for a reply, and after a lost
- * connection if the operating system had accepted all its bytes. The server never executes a
+ * connection if the operating system may have accepted a whole command. The server never executes a
  * command that it has received only in part. A cancelled request keeps its place in the queue of
  * its connection, so that later replies match their requests.
  *
@@ -66,7 +66,7 @@ export class Request {
   #replies: Reply[] = []
   /** True while the request was sent and waits for its reply. */
   #sent = false
-  /** True once the operating system has accepted all bytes of this attempt. */
+  /** True once the operating system may have accepted a whole command of this attempt. */
   #flushed = false
   /** True if an earlier attempt may have been executed. */
   #mayHaveRun = false
@@ -112,6 +112,10 @@ export class Request {
    */
   get repeatable(): boolean {
     return this.effect !== 'once' || !this.#mayHaveRun
+  }
+
+  get hasSeveralCommands(): boolean {
+    return this.#expected > 1
   }
 
   get replies(): readonly Reply[] {
