@@ -62,6 +62,15 @@ test('a write waits for a SCAN that has to be repeated, even if a later read has
   scene.run.close()
 })
 
+test('LCS of two slots succeeds right after a write to both', () => {
+  const scene = new PipelineScene('cache')
+  const [primary] = scene.membersFor('n')
+  const other = [...'abcdefghijklm'].find((key) => scene.membersFor(key)[0] === primary)
+  const replies = scene.ask(scene.connect(primary), [`MSET n abc ${other} bcd`, `LCS n ${other} LEN`])
+  assert.equal(replies, ['+OK', ':2'])
+  scene.run.close()
+})
+
 test('a script that must be fetched from another member keeps its place', () => {
   const scene = new PipelineScene('cache')
   const [primary, forwarder] = scene.membersFor('n')

@@ -131,9 +131,13 @@ function needsLocks({ cache, database }: Session, command: ResolvedCommand, args
   return plain === 'set' && !cache.cluster.alone && slotOfCommand({ command, args, database }) === null
 }
 
-/** Returns the check for a command that reads several slots at their primaries, or else `null`. */
+/**
+ * Returns the check for a command that reads several slots at their primaries, or else `null`. A
+ * command that is one transaction, such as LCS, needs no check and cannot be repeated in parts.
+ */
 function checkOf(session: Session, command: ResolvedCommand, args: Arguments): ReadCheck | null {
   const { clock, database, readStaleMs } = session
+  if ((command.action as ManyOperations).atomic) return null
   const isChecked = !command.writes && readStaleMs === 0 && slotOfCommand({ command, args, database }) === null
   return isChecked ? new ReadCheck(clock) : null
 }
