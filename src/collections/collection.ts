@@ -25,7 +25,7 @@ import { budget } from '../model/command-budget.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import { type CollectionKind, ValueKind } from '../model/item.ts'
 import { OWN_BUFFER_BYTES, RECORD_SPACE_BYTES } from '../model/own-buffer.ts'
-import { putUint32, uint32At } from './item-encoding.ts'
+import { int32At, putUint32 } from './item-encoding.ts'
 import { ENTRY_BYTES, HEADER_BYTES, LEAF_BYTES, Leaves } from './leaves.ts'
 import { indexBytesFor, indexElements } from './score-index.ts'
 import { Sequence } from './sequence.ts'
@@ -139,8 +139,8 @@ export class Collection extends Leaves {
     this.isLarge = ((value[start] as number) & DIRECTORY_BIT) !== 0
     if (this.isLarge) {
       this.undoLog?.save(value, start, start + HEADER_BYTES)
-      this.used = uint32At(value, start + USED_AT)
-      this.content = uint32At(value, start + CONTENT_AT)
+      this.used = int32At(value, start + USED_AT)
+      this.content = int32At(value, start + CONTENT_AT)
       this.leaves = this.#readCounts(this.items, ITEM_COUNTS_AT) + this.#readCounts(this.scores, SCORE_COUNTS_AT)
     } else {
       this.used = end - start
@@ -294,8 +294,8 @@ export class Collection extends Leaves {
   }
 
   #readCounts(sequence: Sequence, at: number): number {
-    sequence.leaves = uint32At(this.buffer, this.start + at)
-    sequence.total = uint32At(this.buffer, this.start + at + 4)
+    sequence.leaves = int32At(this.buffer, this.start + at)
+    sequence.total = int32At(this.buffer, this.start + at + 4)
     return sequence.leaves
   }
 
@@ -376,7 +376,7 @@ export class Collection extends Leaves {
   #use(buffer: Buffer, bytes: number): void {
     this.buffer = buffer
     this.start = 0
-    this.end = bytes
+    this.end = bytes | 0
     this.#isCopied = true
   }
 
@@ -385,8 +385,9 @@ export class Collection extends Leaves {
     copyBytes(buffer, start, start + this.used, copy, 0)
     if (this.isLarge) buffer.copy(copy, bytes - this.leaves * ENTRY_BYTES, start + this.directoryAt, end)
     this.#use(copy, bytes)
-    this.items.relocate(-start)
-    this.scores.relocate(-start)
+    // `-start` could be -0, which would make V8 store all positions as doubles.
+    this.items.relocate(0 - start)
+    this.scores.relocate(0 - start)
   }
 
   /**
@@ -398,7 +399,7 @@ export class Collection extends Leaves {
     if (excess <= 0) return
     if (this.used + excess > this.directoryAt) this.compact(excess)
     this.buffer.copyWithin(this.directoryAt - excess, this.directoryAt, this.end)
-    this.end = bytes
+    this.end = bytes | 0
   }
 
   /** Starts a new value of `bytes` in the large format, without any leaves. */

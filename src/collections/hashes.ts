@@ -99,21 +99,19 @@ function increment(sum: typeof addInteger, invalid: ErrorCode): CollectionComman
   return (call) => {
     const { args, collection, results } = call
     const { items } = collection
-    const field = args.bytes()
-    amount.setValue(args.bytes())
-    const exists = items.find(field, 0, field.length)
+    const { buffer, at, start, end } = args.next()
+    amount.setValue(buffer, args.next().start, args.end)
+    const exists = items.find(buffer, start, end)
     const result = sum(exists ? stored.setValue(collection.buffer, items.valueStart, items.valueEnd) : null, amount)
     if (typeof result === 'string')
       return result === 'OVERFLOW' || typeof sum(null, amount) === 'string' ? result : invalid
-    const text = result.valueBytes()
-    writeString(results, text)
+    writeString(results, result.value, result.valueStart, result.valueEnd)
     const { item } = call
     item.reset()
-    writeString(item, field)
-    writeString(item, text)
+    item.raw(buffer, at, end).raw(results.buffer, 0, results.length)
     const moreBytes = item.length - (exists ? items.itemBytes : 0)
     collection.edit(moreBytes > 0 ? 1 : 0, moreBytes)
-    if (items.find(field, 0, field.length)) items.replace(item.buffer, 0, item.length)
+    if (items.find(buffer, start, end)) items.replace(item.buffer, 0, item.length)
     else items.add(item.buffer, 0, item.length)
     call.changed = true
     return null

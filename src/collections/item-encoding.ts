@@ -11,22 +11,22 @@ import { type ByteWriter, copyBytes, MalformedError, NO_BYTES } from '../lib/byt
 export const NULL_MARK = 0xfe
 const LONG_MARK = 0xff
 const LONG_HEADER_BYTES = 5
-const DOUBLE_BYTES = 8
+export const DOUBLE_BYTES = 8
 
 const MINUS = 0x2d
 const ZERO = 0x30
 
 /**
- * Reads a little-endian 32-bit integer. `Buffer.readUInt32LE` is not used because it checks its
- * arguments, and these checks took a tenth of the time of a command on a large collection.
+ * Reads a little-endian 32-bit integer. `Buffer.readInt32LE` is not used because it checks its
+ * arguments, and these checks took a tenth of the time of a command on a large collection. The
+ * result is signed, because V8 would keep unsigned positions as doubles in all fields they reach.
  */
-export function uint32At(buffer: Buffer, at: number): number {
+export function int32At(buffer: Buffer, at: number): number {
   return (
-    ((buffer[at] as number) |
-      ((buffer[at + 1] as number) << 8) |
-      ((buffer[at + 2] as number) << 16) |
-      ((buffer[at + 3] as number) << 24)) >>>
-    0
+    (buffer[at] as number) |
+    ((buffer[at + 1] as number) << 8) |
+    ((buffer[at + 2] as number) << 16) |
+    ((buffer[at + 3] as number) << 24)
   )
 }
 
@@ -50,7 +50,9 @@ export function contentStart(buffer: Buffer, at: number): number {
 /** Returns the position after the length-prefixed string at `at`. */
 export function stringEnd(buffer: Buffer, at: number): number {
   const length = buffer[at] as number
-  return length === LONG_MARK ? at + LONG_HEADER_BYTES + uint32At(buffer, at + 1) : at + 1 + length
+  if (length !== LONG_MARK) return at + 1 + length
+  const longLength = int32At(buffer, at + 1)
+  return at + LONG_HEADER_BYTES + (longLength < 0 ? buffer.length : longLength)
 }
 
 export function writeString(writer: ByteWriter, bytes: Buffer, start: number = 0, end: number = bytes.length): void {
@@ -92,12 +94,12 @@ export function writeNull(writer: ByteWriter): void {
 }
 
 const double = new Float64Array(1)
-const doubleWords = new Uint32Array(double.buffer)
+const doubleWords = new Int32Array(double.buffer)
 
 /** Reads the number in the 8-byte string at `at`, as written by `writeDouble`. */
 export function doubleAt(buffer: Buffer, at: number): number {
-  doubleWords[0] = uint32At(buffer, at + 1)
-  doubleWords[1] = uint32At(buffer, at + 5)
+  doubleWords[0] = int32At(buffer, at + 1)
+  doubleWords[1] = int32At(buffer, at + 5)
   return double[0] as number
 }
 

@@ -16,7 +16,7 @@
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../lib/bytes.ts'
 import { budget, Cost } from '../model/command-budget.ts'
-import { putUint32, uint32At } from './item-encoding.ts'
+import { int32At, putUint32 } from './item-encoding.ts'
 import type { UndoLog } from './undo-log.ts'
 
 /**
@@ -100,10 +100,10 @@ export class Leaves {
     this.undoLog?.save(buffer, last, first + ENTRY_BYTES)
     buffer.copyWithin(last, last + ENTRY_BYTES, first)
     const second = first - ENTRY_BYTES
-    putUint32(buffer, second + AT, uint32At(buffer, first + AT) + bytes)
-    putUint32(buffer, second + LENGTH, uint32At(buffer, first + LENGTH) - bytes)
-    putUint32(buffer, second + CAPACITY, uint32At(buffer, first + CAPACITY) - bytes)
-    putUint32(buffer, second + ITEMS, uint32At(buffer, first + ITEMS) - items)
+    putUint32(buffer, second + AT, int32At(buffer, first + AT) + bytes)
+    putUint32(buffer, second + LENGTH, int32At(buffer, first + LENGTH) - bytes)
+    putUint32(buffer, second + CAPACITY, int32At(buffer, first + CAPACITY) - bytes)
+    putUint32(buffer, second + ITEMS, int32At(buffer, first + ITEMS) - items)
     putUint32(buffer, second + HASH, hash)
     putUint32(buffer, first + LENGTH, bytes)
     putUint32(buffer, first + CAPACITY, bytes)
@@ -134,7 +134,7 @@ export class Leaves {
     let removed = 0
     for (let leaf = from; leaf < to; leaf++) {
       const entry = this.entryAt(leaf)
-      if (uint32At(buffer, entry + ITEMS) > 0)
+      if (int32At(buffer, entry + ITEMS) > 0)
         buffer.copyWithin(this.entryAt(leaf - removed), entry, entry + ENTRY_BYTES)
       else {
         this.#free(entry)
@@ -153,9 +153,9 @@ export class Leaves {
   grow(leaf: number, bytes: number, extraBytes: number): void {
     const { buffer, start } = this
     const entry = this.entryAt(leaf)
-    const at = uint32At(buffer, entry + AT)
-    const length = uint32At(buffer, entry + LENGTH)
-    const isLast = at + uint32At(buffer, entry + CAPACITY) === this.used
+    const at = int32At(buffer, entry + AT)
+    const length = int32At(buffer, entry + LENGTH)
+    const isLast = at + int32At(buffer, entry + CAPACITY) === this.used
     let capacity = length + bytes + extraBytes
     let to = isLast ? 0 : this.#takeFree(capacity)
     if (to === 0) {
@@ -193,7 +193,7 @@ export class Leaves {
     buffer.fill(0, start + FREE_LISTS_AT, start + HEADER_BYTES)
     if (blockOrder.length < leaves) blockOrder = new Float64Array(2 * leaves)
     for (let leaf = 0; leaf < leaves; leaf++)
-      blockOrder[leaf] = uint32At(buffer, this.entryAt(leaf) + AT) * MAX_LEAVES + leaf
+      blockOrder[leaf] = int32At(buffer, this.entryAt(leaf) + AT) * MAX_LEAVES + leaf
     blockOrder.subarray(0, leaves).sort()
     // Adjacent blocks are moved with a single copy. The blocks collected so far are at
     // `[extentStart, extentEnd)`, and will end at `to` after the move.
@@ -203,8 +203,8 @@ export class Leaves {
     for (let i = 0; i < leaves; i++) {
       const at = Math.floor((blockOrder[i] as number) / MAX_LEAVES)
       const entry = this.entryAt((blockOrder[i] as number) - at * MAX_LEAVES)
-      const length = uint32At(buffer, entry + LENGTH)
-      const capacity = Math.min(uint32At(buffer, entry + CAPACITY), length + Math.min(keptBytes, restOfClass(length)))
+      const length = int32At(buffer, entry + LENGTH)
+      const capacity = Math.min(int32At(buffer, entry + CAPACITY), length + Math.min(keptBytes, restOfClass(length)))
       keptBytes -= capacity - length
       putUint32(buffer, entry + AT, to)
       putUint32(buffer, entry + CAPACITY, capacity)
@@ -226,8 +226,8 @@ export class Leaves {
    */
   #makeLast(entry: number, gapBytes: number): void {
     const { buffer, start } = this
-    const at = start + uint32At(buffer, entry + AT)
-    const items = Buffer.from(buffer.subarray(at, at + uint32At(buffer, entry + LENGTH)))
+    const at = start + int32At(buffer, entry + AT)
+    const items = Buffer.from(buffer.subarray(at, at + int32At(buffer, entry + LENGTH)))
     putUint32(buffer, entry + LENGTH, 0)
     this.compact(gapBytes)
     putUint32(buffer, entry + AT, this.used)
@@ -239,12 +239,12 @@ export class Leaves {
   /** Puts the block of a leaf on the free list of the largest size class that fits into it. */
   #free(entry: number): void {
     const { buffer, start } = this
-    const sizeClass = Math.floor(Math.min(uint32At(buffer, entry + CAPACITY), LEAF_BYTES) / CLASS_BYTES)
+    const sizeClass = Math.floor(Math.min(int32At(buffer, entry + CAPACITY), LEAF_BYTES) / CLASS_BYTES)
     if (sizeClass === 0) return
     const list = start + FREE_LISTS_AT + 4 * (sizeClass - 1)
-    const at = uint32At(buffer, entry + AT)
+    const at = int32At(buffer, entry + AT)
     this.undoLog?.save(buffer, start + at, start + at + 4)
-    putUint32(buffer, start + at, uint32At(buffer, list))
+    putUint32(buffer, start + at, int32At(buffer, list))
     putUint32(buffer, list, at)
   }
 
@@ -253,8 +253,8 @@ export class Leaves {
     if (bytes > LEAF_BYTES) return 0
     const { buffer, start } = this
     const list = start + FREE_LISTS_AT + 4 * (Math.ceil(bytes / CLASS_BYTES) - 1)
-    const at = uint32At(buffer, list)
-    if (at !== 0) putUint32(buffer, list, uint32At(buffer, start + at))
+    const at = int32At(buffer, list)
+    if (at !== 0) putUint32(buffer, list, int32At(buffer, start + at))
     return at
   }
 

@@ -63,15 +63,16 @@ export abstract class Item {
 
   setKey(bytes: Buffer, start: number = 0, end: number = bytes.length): this {
     this.key = bytes
-    this.keyStart = start
-    this.keyEnd = end
+    // `| 0` keeps V8 from storing the positions of all items as doubles.
+    this.keyStart = start | 0
+    this.keyEnd = end | 0
     return this
   }
 
   setValue(bytes: Buffer, start: number = 0, end: number = bytes.length): this {
     this.value = bytes
-    this.valueStart = start
-    this.valueEnd = end
+    this.valueStart = start | 0
+    this.valueEnd = end | 0
     return this
   }
 

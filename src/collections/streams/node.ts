@@ -14,7 +14,7 @@
 import { ByteWriter, compareBytes, NO_BYTES } from '../../lib/bytes.ts'
 import { budget, Cost } from '../../model/command-budget.ts'
 import { STREAM_ID_BYTES } from '../../model/stream-id.ts'
-import { contentStart, putUint32, StringReader, stringEnd, uint32At, writeString } from '../item-encoding.ts'
+import { contentStart, int32At, putUint32, StringReader, stringEnd, writeString } from '../item-encoding.ts'
 
 /**
  * The limits for one node (a block of consecutive stream entries), as in Redis. Higher: less
@@ -89,7 +89,7 @@ export class StreamNode {
   }
 
   get plainBytes(): number {
-    return uint32At(this.#buffer, this.#start + PLAIN_BYTES_AT)
+    return int32At(this.#buffer, this.#start + PLAIN_BYTES_AT)
   }
 
   get #entriesAt(): number {
@@ -209,7 +209,7 @@ export function extendNode(node: ByteWriter, base: Buffer, baseAt: number, id: B
   const namesAt = contentStart(buffer, NAMES_AT)
   const hasNames = compareBytes(names.buffer, 0, names.length, buffer, namesAt, stringEnd(buffer, NAMES_AT)) !== 0
   buffer[0] = entries + 1
-  putUint32(buffer, PLAIN_BYTES_AT, uint32At(buffer, PLAIN_BYTES_AT) + plainBytesOf(fields))
+  putUint32(buffer, PLAIN_BYTES_AT, int32At(buffer, PLAIN_BYTES_AT) + plainBytesOf(fields))
   writeEntry(node, base, baseAt, id, fields, hasNames)
   return true
 }
