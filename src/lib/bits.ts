@@ -1,4 +1,4 @@
-/** Bits: counts the set bits of words and of bytes. */
+/** Bits: counts, searches and combines the bits of long strings, a word at a time. */
 
 /** `countBits` adds this many words at a time. */
 const BLOCK_WORDS = 8
@@ -23,6 +23,39 @@ export function countBits(bytes: Uint8Array, start: number, end: number): number
   for (let at = start; at < first; at++) count += bitsOf(bytes[at] as number)
   for (let at = first + blocks * BLOCK_BYTES; at < end; at++) count += bitsOf(bytes[at] as number)
   return count
+}
+
+/** The position of the first byte in `bytes[start, end)` that is not `byte`, or else `end`. */
+export function skipBytes(bytes: Uint8Array, byte: number, start: number, end: number): number {
+  let at = start
+  if (end - at > BLOCK_BYTES) {
+    const view = viewOf(bytes)
+    const word = Math.imul(byte, 0x01010101)
+    while (at + 8 <= end && view.getInt32(at, true) === word && view.getInt32(at + 4, true) === word) at += 8
+  }
+  while (at < end && bytes[at] === byte) at++
+  return at
+}
+
+/**
+ * Changes each bit of `target` that has a counterpart in `other`, which must not be longer. `NOT`
+ * stores the opposite of that counterpart.
+ */
+export function combineBits(operator: 'AND' | 'OR' | 'XOR' | 'NOT', target: Uint8Array, other: Uint8Array): void {
+  // Each operator is an exclusive or of some of these terms, which are selected by a mask.
+  const own = operator === 'OR' || operator === 'XOR' ? -1 : 0
+  const theirs = operator === 'AND' ? 0 : -1
+  const both = operator === 'AND' || operator === 'OR' ? -1 : 0
+  const ones = operator === 'NOT' ? -1 : 0
+  const combined = (a: number, b: number): number => (a & own) ^ (b & theirs) ^ (a & b & both) ^ ones
+  const [to, from, { length }] = [viewOf(target), viewOf(other), other]
+  let at = 0
+  for (; at + 4 <= length; at += 4) to.setInt32(at, combined(to.getInt32(at, true), from.getInt32(at, true)), true)
+  for (; at < length; at++) target[at] = combined(target[at] as number, other[at] as number)
+}
+
+function viewOf(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
 /**

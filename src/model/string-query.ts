@@ -8,7 +8,7 @@
  * Both positions are inclusive, and negative ones count from the end, as in Redis. Bit 0 is the
  * highest bit of the first byte.
  */
-import { countBits } from '../lib/bits.ts'
+import { countBits, skipBytes } from '../lib/bits.ts'
 import { type CodeOf, codes } from '../lib/codes.ts'
 import { accessFields } from './bit-field.ts'
 import type { Item } from './item.ts'
@@ -90,11 +90,9 @@ function countOnes(string: Buffer, from: number, to: number): number {
 }
 
 function findBit(string: Buffer, bit: number, start: number, end: number): number {
-  const other = bit === 0 ? 0xff : 0
-  for (let at = start; at < end; ) {
-    if ((at & 7) === 0 && string[at >>> 3] === other) at += 8
-    else if (bitAt(string, at) === bit) return at
-    else at++
+  for (let at = start; at < end; at++) {
+    if ((at & 7) === 0) at = 8 * skipBytes(string, bit === 0 ? 0xff : 0, at / 8, Math.min(string.length, end >>> 3))
+    if (at < end && bitAt(string, at) === bit) return at
   }
   return -1
 }

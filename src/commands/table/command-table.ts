@@ -17,6 +17,8 @@ const CASE_BIT = 0x20
 const FNV_PRIME = 16_777_619
 /** Workers take their jobs with these commands, which free as much memory as they need. */
 const LIST_MOVES: ReadonlySet<string> = new Set(['lmove', 'blmove', 'rpoplpush', 'brpoplpush'])
+/** These commands lack the flag `fast`, but their work follows the size of request and reply. */
+const SHORT: ReadonlySet<string> = new Set(['set', 'setex', 'psetex', 'getrange', 'setrange', 'setbit', 'bitfield'])
 
 export class ResolvedCommand {
   readonly row: CommandRow
@@ -44,9 +46,7 @@ export class ResolvedCommand {
    * are tracked one by one.
    */
   readonly reads: boolean
-  /**
-   * True if a `CommandBatch` can contain the command. A plain SET is batched without this flag.
-   */
+  /** True if a `CommandBatch` can contain the command. */
   readonly isBatched: boolean
   /**
    * True if the command is a single operation that only reads, or that writes a string. A
@@ -72,7 +72,8 @@ export class ResolvedCommand {
     if (LIST_MOVES.has(this.name)) this.ifFull = 'admit'
     this.publishes = row.channels === 'first'
     this.reads = row.flags.includes('readonly') && row.group !== 'scripting'
-    this.isBatched = row.action.kind === 'one' && row.flags.includes('fast') && row.keys[0] === 1 && row.keys[1] === 1
+    const isShort = row.flags.includes('fast') || SHORT.has(this.name)
+    this.isBatched = row.action.kind === 'one' && isShort && row.keys[0] === 1 && row.keys[1] === 1
     this.isCheap = row.action.kind === 'one' && (!this.writes || row.group === 'string')
     this.readsKeyspace = this.name === 'dbsize' || this.name === 'scan'
     this.dangerous = row.flags.includes('admin') || row.categories?.includes('dangerous') === true

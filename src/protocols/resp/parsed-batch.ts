@@ -3,8 +3,8 @@
  * one client. See `wire/batch-parser.ts`.
  *
  * Besides plain GET and SET, a batch takes the commands that consist of one operation on one key,
- * have the flag `fast`, and do not read their arguments for the reply. So no command takes long,
- * and the time slice can be checked after the batch.
+ * are short (`ResolvedCommand.isBatched`), and do not read their arguments for the reply. So the
+ * time slice can be checked after the batch.
  */
 import type { User } from '../../access/index.ts'
 import { AckMode, IS_OPERATION, type Operation, OperationBatch } from '../../cache/operation.ts'

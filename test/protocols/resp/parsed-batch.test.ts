@@ -16,6 +16,12 @@ const COMMANDS: readonly string[] = [
   ...[
     'GET k',
     'SET k w',
+    'SET k w XX GET',
+    'SETEX k 77999 w',
+    'SETRANGE k w w',
+    'GETRANGE k w w',
+    'SETBIT k w 1',
+    'BITFIELD k INCRBY u8 8 w',
     'INCR k',
     'APPEND k w',
     'STRLEN k',

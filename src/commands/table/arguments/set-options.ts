@@ -91,8 +91,9 @@ function readVersion(operation: Operation, args: Arguments, i: number, error: st
   operation.setVersion(version.ms, version.counter, version.writer)
 }
 
-export function hasSetOptions({ count }: Arguments): boolean {
-  return count > OPTIONS_AT
+/** Whether `replySet` needs the arguments. An expiry alone does not affect the reply. */
+export function affectsSetReply(args: Arguments): boolean {
+  return args.count > OPTIONS_AT && (args.count !== OPTIONS_AT + 2 || expiryFormat(args, OPTIONS_AT) === null)
 }
 
 /**

@@ -16,7 +16,7 @@ import { isJson, MAX_DEPTH } from '../../../requests/json-scanner.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
-import { applySetOptions, hasSetOptions, replySet, requireVersion } from '../arguments/set-options.ts'
+import { affectsSetReply, applySetOptions, replySet, requireVersion } from '../arguments/set-options.ts'
 import { ONE_KEY, on, reads, replyWritten, sets, withValue, writes } from '../builders.ts'
 import type { CommandRow } from '../command.ts'
 import { NO_EXPIRY, remainingMs } from './expire.ts'
@@ -75,7 +75,7 @@ export const ENTRY_COMMANDS: readonly CommandRow[] = [
     complexity: 'O(N) in the length of the value.',
     syntax:
       'key json [NX | XX | IFEQ comparison-value | IFVERSION version | IFLEASE token] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] [TAGS numtags tag [tag ...] | KEEPTAGS]',
-    action: { kind: 'one', prepare: prepareSetJson, needsArguments: hasSetOptions, writeReply: replySet },
+    action: { kind: 'one', prepare: prepareSetJson, needsArguments: affectsSetReply, writeReply: replySet },
   },
   {
     name: 'DELIFVERSION',

@@ -7,6 +7,7 @@
 
 import type { Execute } from '../../../cache/cache.ts'
 import { Op, Operation, type Outcome } from '../../../cache/operation.ts'
+import { combineBits } from '../../../lib/bits.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { encodeFieldAccesses, type FieldAccess, FieldAction, Overflow } from '../../../model/bit-field.ts'
 import { budget, Cost } from '../../../model/command-budget.ts'
@@ -31,6 +32,8 @@ const INVALID_TYPE = 'ERR Invalid bitfield type. Use something like i16 u8. Note
 
 const HASH = 0x23
 const COMMA = 0x2c
+const LETTER_I = 0x69
+const LETTER_U = 0x75
 
 /** Parses a bit offset. If `width` is given, `#n` stands for `n * width`, as in BITFIELD. */
 function offsetArgument(args: Arguments, i: number, width: number = 0): number {
@@ -118,10 +121,10 @@ function overflowArgument(args: Arguments, i: number): FieldAccess['overflow'] {
 }
 
 function typeArgument(args: Arguments, i: number): { signed: boolean; width: number } {
-  const [, sign, digits] = /^([iu])([1-9]\d?)$/.exec(args.text(i, 'latin1')) ?? []
-  const signed = sign === 'i'
-  const width = Number(digits)
-  if (!(width <= (signed ? 64 : 63))) throw new ReplyError(INVALID_TYPE)
+  const sign = args.buffer[args.start(i)]
+  const signed = sign === LETTER_I
+  const width = Number(parseInteger(args.buffer, args.start(i) + 1, args.end(i)))
+  if ((!signed && sign !== LETTER_U) || width < 1 || width > (signed ? 64 : 63)) throw new ReplyError(INVALID_TYPE)
   return { signed, width }
 }
 
@@ -182,22 +185,12 @@ function runBitOp(args: Arguments, execute: Execute, reply: ReplyWriter): void {
     budget.spend(value.length * Cost.byte)
     if (value.length > result.length) result = Buffer.concat([result], value.length)
     if (i === SOURCES_AT) result.set(value)
-    if (i > SOURCES_AT || operator === 'NOT') combine(operator, result, value)
+    if (i > SOURCES_AT || operator === 'NOT') combineBits(operator, result, value)
+    if (operator === 'AND') result.fill(0, value.length)
   }
   const write = on(new Operation(), result.length === 0 ? Op.Delete : Op.Set, args, 2)
   execute(write.setValue(result))
   reply.integer(result.length)
-}
-
-function combine(operator: (typeof OPERATORS)[number], result: Buffer, value: Buffer): void {
-  const { length } = value
-  if (operator === 'NOT') for (let i = 0; i < length; i++) result[i] = ~(value[i] as number)
-  else if (operator === 'OR') for (let i = 0; i < length; i++) (result[i] as number) |= value[i] as number
-  else if (operator === 'XOR') for (let i = 0; i < length; i++) (result[i] as number) ^= value[i] as number
-  else {
-    for (let i = 0; i < length; i++) (result[i] as number) &= value[i] as number
-    result.fill(0, length)
-  }
 }
 
 export const BIT_COMMANDS: readonly CommandRow[] = [

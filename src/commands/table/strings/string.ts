@@ -6,7 +6,7 @@ import { Condition, Flag, Op, type Operation } from '../../../cache/operation.ts
 import { isCollection } from '../../../model/entry.ts'
 import type { Arguments } from '../../arguments.ts'
 import { type ExpiryFormat, MILLISECONDS_FROM_NOW, SECONDS_FROM_NOW, setExpiry } from '../arguments/expiry-argument.ts'
-import { applySetOptions, hasSetOptions, replySet } from '../arguments/set-options.ts'
+import { affectsSetReply, applySetOptions, replySet } from '../arguments/set-options.ts'
 import {
   ONE_KEY,
   on,
@@ -79,7 +79,7 @@ const SINGLE: readonly CommandRow[] = [
         set(args, operation)
         if (args.count > 3) applySetOptions(args, operation)
       },
-      needsArguments: hasSetOptions,
+      needsArguments: affectsSetReply,
       writeReply: replySet,
     },
   },

@@ -5,8 +5,8 @@
  *
  * `GET key` and `SET key value`, encoded as every client library does, are most requests to a cache
  * and have the fastest parser. Other commands go to `OperationParser`. A batch ends before any of
- * the following, which are left to the general `Parser`: an option of SET, an inline command, an
- * unusual number, a length over its limit, an incomplete request.
+ * the following, which are left to the general `Parser`: an inline command, an unusual number, a
+ * length over its limit, an incomplete request.
  */
 import { BATCH_CAPACITY, NO_VALUE, type RequestBatch } from '../../../model/request-batch.ts'
 
