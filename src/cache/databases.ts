@@ -233,7 +233,7 @@ export class Database implements Cache {
 
   scanSlots(cursor: number, count: number, done: Done<SlotPage<ScannedKey>>, clientPrefix: Buffer = NO_BYTES): void {
     const { database } = this
-    const prefix = clientPrefix.length === 0 ? undefined : this.#bytes(clientPrefix)
+    const prefix = clientPrefix.length === 0 ? undefined : storedKey(database, clientPrefix)
     this.#cursorScan.page({ cursor, count, database, prefix }, mapDone(done, restoreKeys))
   }
 

@@ -31,7 +31,12 @@ export class NewestStamps {
    * tags. `ZERO_STAMP` if the store is empty.
    */
   get highest(): Stamp {
-    return this.#ms < 0 ? ZERO_STAMP : { ms: this.#ms, counter: this.#counter }
+    return this.isEmpty ? ZERO_STAMP : { ms: this.#ms, counter: this.#counter }
+  }
+
+  /** Whether no entry was stored since the store was cleared. */
+  get isEmpty(): boolean {
+    return this.#ms < 0
   }
 
   /** Whether every stored entry was written before the last flush of its database. */

@@ -136,6 +136,8 @@ export class SlabStore implements Store {
   readonly #newest: NewestStamps
   readonly #invisible: InvisibleEntries
   readonly #scanned = new Entry()
+  /** Scratch space for `visitSlot`. */
+  readonly #addresses: number[] = []
   readonly #invalid = new Entry()
   readonly #onTagInvalidated: StoreOptions['onTagInvalidated']
   /**
@@ -601,14 +603,12 @@ export class SlabStore implements Store {
     from: number | null,
     visit: (entry: Entry, accessMark: number) => boolean,
     mostHidden: number = Number.POSITIVE_INFINITY,
-    prefix: Buffer = NO_BYTES,
   ): number | null {
     let next: number | null = null
     let hidden = 0
     const { hasHiddenEntries } = this
     this.#indexes.tables.visit(slot, from ?? 0, (hash, address) => {
       if (next !== null && hash >= next) return false
-      if (prefix.length > 0 && !this.#indexes.records.keyBeginsWith(address, prefix)) return true
       if (hasHiddenEntries && this.#indexes.isInvisible(address)) {
         if (++hidden > mostHidden) next = hash + 1
         return true
@@ -618,6 +618,19 @@ export class SlabStore implements Store {
       return true
     })
     return next
+  }
+
+  visitSlot(slot: number, prefix: Buffer, visit: (entry: Entry) => void): void {
+    const indexes = this.#indexes
+    const { records, tables } = indexes
+    const addresses = this.#addresses
+    const count = tables.listAddresses(slot, addresses)
+    for (let i = 0; i < count; i++) {
+      const address = addresses[i] as number
+      if (!records.keyBeginsWith(address, prefix) || (this.hasHiddenEntries && indexes.isInvisible(address))) continue
+      records.readInto(address, this.#scanned)
+      visit(this.#scanned)
+    }
   }
 
   get images(): Store['images'] {
@@ -729,6 +742,7 @@ export class SlabStore implements Store {
   }
 
   clear(): void {
+    if (this.#newest.isEmpty && this.#indexes.arena.takenBytes === 0) return
     this.#revision++
     this.#indexes.clear()
     this.#evictor.reset()

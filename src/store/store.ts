@@ -430,15 +430,20 @@ export interface Store {
    * false. Even then, the remaining entries with the same hash as the last one are still visited.
    * The scan also stops once it has skipped more than `mostHidden` invalidated entries. Returns the
    * position to continue from, which is valid only for this store and slot, or `null` at the end.
-   * Entries that exist during the whole scan are visited once, if their keys begin with `prefix`.
+   * Entries that exist during the whole scan are visited once.
    */
   scanSlot(
     slot: number,
     from: number | null,
     visit: (entry: Entry, accessMark: number) => boolean,
     mostHidden?: number,
-    prefix?: Buffer,
   ): number | null
+
+  /**
+   * Visits those entries of a small slot whose keys begin with `prefix`, including tombstones and
+   * expired ones. `visit` must not change the store. O(entries of the slot).
+   */
+  visitSlot(slot: number, prefix: Buffer, visit: (entry: Entry) => void): void
 
   /** Reads a slot as it was at one moment, while it changes. */
   readonly images: Pick<SlotImages, 'open' | 'limitBytes'>

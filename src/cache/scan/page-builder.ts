@@ -6,7 +6,7 @@
  * that fit into the page, so the store must not change meanwhile.
  */
 
-import { copyBytes, startsWith } from '../../lib/bytes.ts'
+import { copyBytes } from '../../lib/bytes.ts'
 import type { Entry } from '../../model/entry.ts'
 import type { ScannedKey } from '../cache.ts'
 import type { MemberPage } from '../remote/call-table.ts'
@@ -86,14 +86,11 @@ export class PageBuilder<Item extends ScannedKey> {
     this.#earlierBytes = this.bytes
   }
 
-  /** Takes an entry of the current slot, in any order, if it belongs on the page. */
-  readonly add = (entry: Entry): true => {
-    const { contents, database, prefix } = this.#selection
-    const { key, keyStart, keyEnd } = entry
-    if (!entry.isLive(this.#nowMs) || !isOf(key, keyStart, database) || !startsWith(key, keyStart, keyEnd, prefix))
-      return true
+  /** Takes an entry of the current slot that has the prefix, if it belongs on the page. */
+  readonly add = (entry: Entry): void => {
+    const { contents, database } = this.#selection
+    if (!entry.isLive(this.#nowMs) || !isOf(entry.key, entry.keyStart, database)) return
     if (this.#from % CURSORS_PER_SLOT === 0 || this.#positionOf(entry) >= this.#from) this.#push(contents.view(entry))
-    return true
   }
 
   /**

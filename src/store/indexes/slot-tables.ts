@@ -215,6 +215,20 @@ export class SlotTables {
     }
   }
 
+  /** Writes the addresses of a slot's entries to the start of `into`, and returns their number. */
+  listAddresses(slot: number, into: number[]): number {
+    const count = this.count(slot)
+    const only = this.slots[2 * slot] as number
+    if (only === 0) this.#listAll(slot, into)
+    else for (let i = 0; i < count; i++) into[i] = this.#addressIn(only, i)
+    return count
+  }
+
+  #listAll(slot: number, into: number[]): void {
+    into.length = 0
+    this.visit(slot, 0, (_hash, address) => into.push(address) > 0)
+  }
+
   /**
    * Updates the references to a bucket after it was copied to the block `to`, which is at least as
    * long.

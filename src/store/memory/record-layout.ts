@@ -420,7 +420,12 @@ export class RecordLayout {
   }
 
   keyBeginsWith(address: number, bytes: Bytes): boolean {
-    return bytes.length <= this.keyLength(address) && this.#holdsAt(address, this.keyStart(address), bytes)
+    if (bytes.length === 0) return true
+    const words = this.wordsOf(address)
+    const granule = address & this.#arena.mask
+    if (bytes.length > ((words[(granule << 1) + KEY] as number) & 0xffff)) return false
+    const start = granule * GRANULE_BYTES + headerBytesOf(words[(granule << 1) + VALUE] as number)
+    return this.#holdsAt(address, start, bytes)
   }
 
   keyEndsWith(address: number, bytes: Bytes): boolean {

@@ -6,8 +6,9 @@ import { patternArgument } from './name-argument.ts'
 
 const DEFAULT_COUNT = 10
 
-/** Matches a valid cursor. An empty cursor is valid too and means 0, as in Redis. */
-const CURSOR = /^\d{0,15}$/
+const ZERO = 0x30
+/** A cursor has only digits. An empty cursor is valid too and means 0, as in Redis. */
+const MAX_DIGITS = 15
 /** The exclusive upper limit for a cursor. */
 const CURSOR_END = 2 ** 48
 
@@ -18,8 +19,11 @@ export interface ScanOptions {
 }
 
 export function cursorArgument(args: Arguments, at: number): number {
-  const text = args.text(at, 'latin1')
-  const cursor = CURSOR.test(text) ? Number(text) : CURSOR_END
+  let cursor = args.length(at) > MAX_DIGITS ? CURSOR_END : 0
+  for (let i = args.start(at); i < args.end(at) && cursor < CURSOR_END; i++) {
+    const digit = (args.buffer[i] as number) - ZERO
+    cursor = digit >= 0 && digit <= 9 ? 10 * cursor + digit : CURSOR_END
+  }
   if (cursor >= CURSOR_END) throw new ReplyError(INVALID_CURSOR)
   return cursor
 }

@@ -6,7 +6,7 @@ import { DEFAULT_USER } from '../../../access/index.ts'
 import type { DatabaseSize } from '../../../cache/cache.ts'
 import { matchesGlob } from '../../../lib/glob.ts'
 import { type Done, overLimit } from '../../../model/errors.ts'
-import { SLOT_COUNT } from '../../../model/slot.ts'
+import { SlotSet } from '../../../model/slot-set.ts'
 import type { Arguments } from '../../arguments.ts'
 import { askOthers } from '../../execute/member-commands.ts'
 import { NOT_AN_INTEGER, ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
@@ -183,11 +183,10 @@ function info(call: Call): void {
   const { args, session, cache } = call
   const wanted: string[] = []
   for (let i = 1; i < args.count; i++) wanted.push(args.text(i).toLowerCase())
+  const others = (): ReturnType<typeof session.server.info> =>
+    wanted.join() === 'keyspace' ? [] : session.server.info()
   const write = (reply: ReplyWriter, sizes: readonly DatabaseSize[] | null): void =>
-    reply.verbatim(
-      'txt',
-      infoText([...session.server.info(), ...(sizes === null ? [] : [keyspaceSection(sizes)])], wanted),
-    )
+    reply.verbatim('txt', infoText(sizes === null ? others() : [...others(), keyspaceSection(sizes)], wanted))
   if (!isWanted('keyspace', wanted)) write(call.reply, null)
   else if (session.server.cluster || cache.cluster.alone) write(call.reply, cache.cluster.sizesHere())
   else if (wanted.includes('keyspace')) replyWithResult(call, (done) => cache.cluster.sizes(done), write)
@@ -230,7 +229,7 @@ function wait(call: Call): void {
   const timeoutMs = readNumber(args.text(2), 'ERR timeout is not an integer or out of range')
   if (timeoutMs < 0) throw new ReplyError('ERR timeout is negative')
   const written = session.writtenSlots
-  const slots = written === null || written.size === 0 ? allSlots() : [...written]
+  const slots = written === null || written.size === 0 ? SlotSet.all() : [...written]
   session.writtenSlots ??= new Set()
   // Find the time of the oldest write to confirm: the first write since the last WAIT, or else the
   // one that the last WAIT could not confirm. At most one of the two fields is set.
@@ -248,10 +247,6 @@ function wait(call: Call): void {
       reply.integer(confirmed)
     },
   )
-}
-
-function allSlots(): number[] {
-  return Array.from({ length: SLOT_COUNT }, (_, slot) => slot)
 }
 
 function readNumber(word: string, text: string): number {
