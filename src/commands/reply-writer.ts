@@ -10,7 +10,7 @@
  * the writer's `protocol` is 2.
  */
 import { buffers } from '../lib/buffer-pool.ts'
-import { copyBytes, isShortAscii, putAscii } from '../lib/bytes.ts'
+import { copyBytes, copyOf, isShortAscii, NO_BYTES, putAscii } from '../lib/bytes.ts'
 
 export type Protocol = 2 | 3
 
@@ -115,9 +115,10 @@ export class ReplyWriter {
     this.#releasePooled()
   }
 
-  /** Removes the written bytes and returns them. They are valid until the next write. */
-  withdraw(): Buffer {
-    const written = this.#slab.subarray(0, this.#at)
+  /** Removes the written bytes and returns them: a copy, or a view that the next write changes. */
+  withdraw(isCopied: boolean = false): Buffer {
+    if (this.#at === 0) return NO_BYTES
+    const written = isCopied ? copyOf(this.#slab, 0, this.#at) : this.#slab.subarray(0, this.#at)
     this.#at = 0
     this.#slab = this.#ownSlab
     return written

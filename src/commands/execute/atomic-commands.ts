@@ -205,44 +205,42 @@ export class AtomicCommands {
     const effects: ScriptUnit['effects'] = []
     const writes = commands.some(mayWrite)
     const requestBytes = commands.reduce((sum, { args, script }) => sum + args.span + (script?.bytes ?? 0), 0)
-    session.order.atomically(
-      {
-        keys: [],
-        storedKeys: keys,
-        stores: commands.some(({ command, script }) => command.ifFull !== 'try' || script?.readOnly === false),
-        isReadOnly: !writes,
-        ack: writes ? session.ack : AckMode.Local,
-        requester: session,
-        room,
-        timing: session.timing,
-        origin: session.tracking?.origin ?? '',
-        run: (execute) => {
-          const unit = { execute, database: session.database, spansSlots, effects }
-          effects.length = 0
-          result = this.#guarded(() => this.#execute(call, cache, unit))
-          // Charge large replies to the client's memory, because they may stay in memory until a
-          // replica has acknowledged the writes.
-          const bytes = typeof result === 'number' ? 0 : bytesOf(result)
-          if (bytes > SMALL_RESULT_BYTES || room?.isBehind) room?.collected(bytes)
-        },
-        encode: () => encodeCall(call),
-        onResult: (received) => {
-          result = decodeResult(received, commands.length)
-          if (typeof result !== 'number') result = result.map((one, i) => commands[i]?.script?.received(one) ?? one)
-        },
-        done: (error) => {
-          try {
-            runEffects(effects, error)
-            if (error !== null) done(error, null)
-            else if (result === FAILED) done(new CacheError('INTERNAL', 'internal error'), null)
-            else done(null, result === KEYS_CHANGED ? null : result)
-          } catch (fault) {
-            session.boundary.fail(fault)
-          }
-        },
+    session.order.atomically({
+      keys: [],
+      storedKeys: keys,
+      bytes: requestBytes,
+      stores: commands.some(({ command, script }) => command.ifFull !== 'try' || script?.readOnly === false),
+      isReadOnly: !writes,
+      ack: writes ? session.ack : AckMode.Local,
+      requester: session,
+      room,
+      timing: session.timing,
+      origin: session.tracking?.origin ?? '',
+      run: (execute) => {
+        const unit = { execute, database: session.database, spansSlots, effects }
+        effects.length = 0
+        result = this.#guarded(() => this.#execute(call, cache, unit))
+        // Charge large replies to the client's memory, because they may stay in memory until a
+        // replica has acknowledged the writes.
+        const bytes = typeof result === 'number' ? 0 : bytesOf(result)
+        if (bytes > SMALL_RESULT_BYTES || room?.isBehind) room?.collected(bytes)
       },
-      requestBytes,
-    )
+      encode: () => encodeCall(call),
+      onResult: (received) => {
+        result = decodeResult(received, commands.length)
+        if (typeof result !== 'number') result = result.map((one, i) => commands[i]?.script?.received(one) ?? one)
+      },
+      done: (error) => {
+        try {
+          runEffects(effects, error)
+          if (error !== null) done(error, null)
+          else if (result === FAILED) done(new CacheError('INTERNAL', 'internal error'), null)
+          else done(null, result === KEYS_CHANGED ? null : result)
+        } catch (fault) {
+          session.boundary.fail(fault)
+        }
+      },
+    })
   }
 
   /**
@@ -372,12 +370,13 @@ export function storedKeysOf(one: UnitCommand): Buffer[] {
  */
 function keysToLock(commands: readonly UnitCommand[]): Buffer[] {
   const keys: Buffer[] = []
-  const slots = new Set<number>()
+  let slots: Set<number> | null = null
   for (const command of commands) {
     for (const key of storedKeysOf(command)) {
-      const slot = slotOf(key)
-      if (keys.length <= MAX_LOCKED_KEYS || !slots.has(slot)) keys.push(key)
-      slots.add(slot)
+      if (keys.length > MAX_LOCKED_KEYS) slots ??= new Set(keys.map((one) => slotOf(one)))
+      if (slots?.has(slotOf(key))) continue
+      keys.push(key)
+      slots?.add(slotOf(key))
     }
   }
   return keys

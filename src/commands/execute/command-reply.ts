@@ -31,7 +31,7 @@ export class CommandReply implements ReplySink {
    * later commands do not overwrite.
    */
   toOwnBuffer(): Buffer {
-    return this.#chunks.length === 0 ? Buffer.from(this.toBuffer()) : this.toBuffer()
+    return this.#chunks.length === 0 ? this.writer.withdraw(true) : this.toBuffer()
   }
 
   /**

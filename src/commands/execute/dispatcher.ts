@@ -626,20 +626,24 @@ export class Dispatcher {
     timeoutMs: number | undefined,
     args: Arguments,
   ): void {
-    const later = this.#later(request)
+    let later: DeferredReply | null = null
+    let isFinished = false
     const session = this.#session
     const { protocol, database } = session
     const call: AtomicCall = { session, protocol, commands: [{ command, args, database }], watches: [] }
     const done: AtomicDone = (error, replies) => {
       if (this.#blocked !== null) this.#unblockedMs = session.clock.now()
       this.#blocked = null
-      if (error !== null) later.reply.error(errorText(error, Op.Get))
+      isFinished = true
+      const reply = later?.reply ?? this.#pipeline.writerOf(request)
+      if (error !== null) reply.error(errorText(error, Op.Get))
       // `replies` is null only if a watched key has changed, and this call watches no keys.
-      else for (const one of replies ?? []) later.reply.encoded(one, false)
-      later.finish()
+      else for (const one of replies ?? []) reply.encoded(one, false)
+      later?.finish()
     }
     if (timeoutMs === undefined) this.#context.atomic.runAlone(call, done)
     else this.#blocked = new BlockedCommand(call, timeoutMs, this.#context, done)
+    if (!isFinished) later = this.#later(request)
   }
 
   /**

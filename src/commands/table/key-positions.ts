@@ -1,6 +1,7 @@
 /** Key positions: which arguments of a command are keys, and what the command does with them. */
 import { READS, WRITES } from '../../access/index.ts'
 import type { Arguments } from '../arguments.ts'
+import { parseInteger } from './arguments/integer-argument.ts'
 import { type CommandRow, READS_BY_OPTION } from './command.ts'
 
 type Keys = Pick<CommandRow, 'keys' | 'keyCountAt' | 'writesFirst' | 'sorts' | 'readsStreams'>
@@ -31,12 +32,16 @@ export function keyAfter(
     const end = lastKey < 0 ? args.count + lastKey : lastKey
     return next > 0 && next <= end && next < args.count ? next : 0
   }
-  const last = keyCountAt + (keyCountAt < args.count ? Number(args.text(keyCountAt, 'latin1')) : 0)
+  const last = keyCountAt + (keyCountAt < args.count ? countAt(args, keyCountAt) : 0)
   // `numkeys` is 0 or invalid. If it is invalid, the command fails when it is executed.
   if (!(last > keyCountAt && last < args.count)) return 0
   if (i === 0 && writesFirst) return 1
   const next = Math.max(i, keyCountAt) + 1
   return next <= last ? next : 0
+}
+
+function countAt(args: Arguments, i: number): number {
+  return Number(parseInteger(args.buffer, args.start(i), args.end(i)) ?? args.text(i, 'latin1'))
 }
 
 /** Returns how a command uses the key in argument `i`, as a combination of `READS` and `WRITES`. */

@@ -191,6 +191,21 @@ test('WAIT asks for all slots at first, then for those the client has written to
   assert.is(asked[2]?.length, SLOT_COUNT)
 })
 
+test('WAIT after a script asks for the slots of its keys, if the script can write to no others', async () => {
+  const asked: number[] = []
+  const cache = withCluster(localCache().cache, {
+    alone: false,
+    confirm: (slots, _since, wanted, _timeoutMs, done) => {
+      asked.push([...slots].length)
+      done(wanted)
+    },
+  })
+  const client = await (await start({ cache })).client()
+  await client.ask('WAIT 1 50\nEVAL return(7) 1 a\nWAIT 1 50', ':1\r\n:7\r\n:1\r\n')
+  await client.ask('SET a 1\nEVAL return(7) 0\nWAIT 1 50', '+OK\r\n:7\r\n:1\r\n')
+  assert.equal(asked, [SLOT_COUNT, 1, SLOT_COUNT])
+})
+
 test('WAIT does not block in a transaction, and blocks again after it', async () => {
   const cache = withCluster(localCache().cache, {
     confirm: (_slots, _since, _wanted, timeoutMs, done) => done(timeoutMs),

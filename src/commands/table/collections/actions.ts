@@ -15,6 +15,7 @@ import {
   stringBytes,
   writesCollection,
 } from '../../../collections/index.ts'
+import { NO_BYTES } from '../../../lib/bytes.ts'
 import { budget, Cost } from '../../../model/command-budget.ts'
 import type { Entry, ValueKind } from '../../../model/entry.ts'
 import { CacheError, ERRORS, failureOf } from '../../../model/errors.ts'
@@ -34,6 +35,8 @@ export const MAX_TIMEOUT_MS: number = 2 ** 63 - 2 ** 42
 const LEAST_FRAME_BYTES = 3
 const NO_ITEMS: readonly Buffer[] = []
 const strings = new StringReader()
+/** The operation for the steps of atomic commands, each of which is executed at once. */
+const step = new Operation()
 /**
  * The encoder for commands on collections. One shared instance is enough, because each command is
  * encoded completely before the next one begins.
@@ -86,7 +89,11 @@ export function runCommand(
   code: CommandCode,
   ...list: readonly (Buffer | number | bigint)[]
 ): StringReader {
-  return resultsOf(execute(prepareStrings(args, new Operation(), i, code, ...list)))
+  try {
+    return resultsOf(execute(prepareList(args, step, i, code, list)))
+  } finally {
+    step.setKey(NO_BYTES).setValue(NO_BYTES)
+  }
 }
 
 /**

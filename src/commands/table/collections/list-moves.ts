@@ -4,6 +4,7 @@
  */
 import type { Execute } from '../../../cache/cache.ts'
 import { type CommandCode, ListCommand, type StringReader } from '../../../collections/index.ts'
+import { copyOf } from '../../../lib/bytes.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
@@ -29,7 +30,7 @@ function move(args: Arguments, execute: Execute, reply: ReplyWriter, fromLeft: b
     reply.nil()
     return
   }
-  const element = Buffer.from(found.bytes())
+  const element = copyOf(found.buffer, found.next().start, found.end)
   // Push before popping, so that a failed push loses no element.
   runCommand(execute, args, 2, toLeft ? ListCommand.PushLeft : ListCommand.PushRight, element)
   runCommand(execute, args, 1, fromLeft ? ListCommand.PopLeft : ListCommand.PopRight)
