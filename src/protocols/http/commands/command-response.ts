@@ -11,6 +11,7 @@ import { causeOf, codeOf } from '../../../commands/reply-error.ts'
 import { type ErrorCounter, type ReplySink, ReplyWriter } from '../../../commands/reply-writer.ts'
 import type { Session } from '../../../commands/session/session.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'
+import { garbage } from '../../../lib/garbage.ts'
 import { SERVER_FAULTS } from '../../../model/errors.ts'
 import type { Exchange, ResponseStream } from '../exchange.ts'
 import { JSON_TYPE } from '../request/media-type.ts'
@@ -45,7 +46,7 @@ export class CommandResponse implements ReplySink {
   readonly #session: Session
   readonly #proceed: () => void
   readonly #encoder = new ReplyEncoder()
-  #replies = new ByteWriter()
+  readonly #replies = new ByteWriter()
   /** The offset in the buffer of RESP replies up to which they have been sent to the client. */
   #sentTo = 0
   #kind: RequestKind = 'command'
@@ -119,7 +120,8 @@ export class CommandResponse implements ReplySink {
     if (isLast) this.#encoder.close(part)
     this.#write(status, isLast)
     part.recycle()
-    if (isLast && replies.capacity > MAX_KEPT_BYTES) this.#replies = new ByteWriter()
+    // The buffer of a streamed response has grown old, so only a full collection would find it.
+    if (isLast && replies.capacity > MAX_KEPT_BYTES) garbage.discard(replies.detach().buffer)
     return isLast
   }
 
