@@ -61,6 +61,11 @@ export function coalesced(clock: Clock, delay: number | 'soon', fn: () => void):
 }
 
 /**
+ * The period of all frequent tasks while they have nothing to do, so that they share one wake-up.
+ */
+export const QUIET_MS = 250
+
+/**
  * Returns the delay until the next multiple of `periodMs`, but skips a multiple that is less than a
  * tenth of the period away. Periodic tasks that use this delay fire together, so an idle process
  * wakes up less often.

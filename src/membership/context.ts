@@ -27,4 +27,6 @@ export interface Context {
   readonly handleEvent: (fn: () => void) => void
   /** Passes `fn` to `handleEvent` after `ms`. */
   readonly later: (ms: number, fn: () => void) => Timer
+  /** Must be called when the gossip timer gets work, because it runs less often without any. */
+  readonly wakeGossip: () => void
 }

@@ -21,7 +21,7 @@
  * whether the process was paused.
  */
 
-import { type Clock, type Timer, untilNext } from '../lib/clock.ts'
+import { type Clock, QUIET_MS, type Timer, untilNext } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import { type Random, randomBelow, sample } from '../lib/random.ts'
 import { isLive, type MemberState } from '../model/member-state.ts'
@@ -111,6 +111,10 @@ export class Swim {
   /** Whether a push/pull with any member has succeeded. Stays true. */
   joined = false
   #announcements = 0
+  #gossipTimer: Timer | null = null
+  #gossipDueMs = 0
+  /** True while the gossip timer has no work, and waits for `QUIET_MS`. */
+  #isQuiet = false
   #lastEventMs = 0
   #publishDue = false
   /** The callbacks of `leave`, which are called when the leave messages were sent. */
@@ -142,6 +146,7 @@ export class Swim {
       awareness: new Awareness(),
       handleEvent: (fn) => this.#handleEvent(fn),
       later: (ms, fn) => this.#later(ms, fn),
+      wakeGossip: () => this.#wakeGossip(),
     }
     this.#context = context
     this.#parts = parts
@@ -184,11 +189,7 @@ export class Swim {
     this.#exchanger.listen()
     this.#gossiper.spread(own.record)
     this.#publish()
-    this.#every(
-      0,
-      () => untilNext(clock, GOSSIP_INTERVAL_MS),
-      () => this.#gossipTick(),
-    )
+    this.#planGossip(0)
     this.#every(
       random.next() * PROBE_INTERVAL_MS,
       () => awareness.scale(PROBE_INTERVAL_MS),
@@ -237,6 +238,7 @@ export class Swim {
    */
   setSeeds(seeds: readonly Destination[]): void {
     this.#seeds.replace(seeds, this.#context.clock.now())
+    this.#wakeGossip()
   }
 
   /**
@@ -370,10 +372,10 @@ export class Swim {
     if (this.#phase !== 'running' && this.#phase !== 'leaving') return
     const { awareness, clock, logger } = this.#context
     const nowMs = clock.now()
-    const gapMs = nowMs - this.#lastEventMs
+    // The gossip timer is due every `GOSSIP_INTERVAL_MS`, so any longer gap between two events
+    // means that the event loop was delayed. The longer waits of a quiet timer do not count.
+    const gapMs = nowMs - Math.max(this.#lastEventMs, this.#gossipDueMs - GOSSIP_INTERVAL_MS)
     this.#lastEventMs = nowMs
-    // The gossip timer fires every `GOSSIP_INTERVAL_MS`, so any longer gap between two events means
-    // that the event loop was delayed.
     awareness.observeLag(gapMs - GOSSIP_INTERVAL_MS)
     if (gapMs > PAUSE_MS) {
       logger.warn({ gapMs: Math.round(gapMs) }, 'process was paused')
@@ -410,6 +412,25 @@ export class Swim {
     for (const dead of this.#states.declareDead()) this.#sendRecord(dead, dead)
     this.#gossiper.round()
     this.#announceToSeeds()
+    if (this.#phase === 'closed') return
+    const hasWork = this.#gossiper.hasUpdates || this.#states.hasSuspects
+    this.#isQuiet = !hasWork && this.#seeds.areLive((seed) => this.#liveAt(seed))
+    this.#planGossip(untilNext(this.#context.clock, this.#isQuiet ? QUIET_MS : GOSSIP_INTERVAL_MS))
+  }
+
+  #planGossip(delayMs: number): void {
+    this.#gossipDueMs = this.#context.clock.now() + delayMs
+    this.#gossipTimer = this.#later(delayMs, () => {
+      this.#isQuiet = false
+      this.#gossipTick()
+    })
+  }
+
+  #wakeGossip(): void {
+    if (!this.#isQuiet || this.#phase === 'closed') return
+    this.#isQuiet = false
+    this.#gossipTimer?.cancel()
+    this.#planGossip(untilNext(this.#context.clock, GOSSIP_INTERVAL_MS))
   }
 
   #publish(): void {

@@ -3,6 +3,7 @@
  * lowered. They are the same on all members, but members with other values can work together,
  * except where noted. Times are in ms, sizes in bytes.
  */
+import { QUIET_MS } from '../lib/clock.ts'
 import { SLOT_COUNT } from '../model/slot.ts'
 
 // Periods
@@ -16,7 +17,7 @@ export const TICK_MS = 50
 /**
  * Period of `Replication.tick` while nothing is changing. Lower: an idle member uses more CPU time.
  */
-export const QUIET_TICK_MS = 250
+export const QUIET_TICK_MS = QUIET_MS
 /**
  * After a change of slots, copies or members, replication keeps ticking at the short interval
  * `TICK_MS` for this long.

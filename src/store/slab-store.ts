@@ -741,6 +741,11 @@ export class SlabStore implements Store {
     return more || builds || makesSpace || hasTagRules || this.hasHiddenEntries
   }
 
+  mayExpireBy(untilMs: number): boolean {
+    const { volatile, tombstones } = this.#indexes
+    return volatile.hasDue(untilMs) || tombstones.hasDue(untilMs + this.#leadMs())
+  }
+
   clear(): void {
     if (this.#newest.isEmpty && this.#indexes.arena.takenBytes === 0) return
     this.#revision++

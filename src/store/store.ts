@@ -520,6 +520,9 @@ export interface Store {
    */
   sweep(nowMs: number, maxSteps: number, mayDrop: (slot: number, reason: DropReason) => boolean): boolean
 
+  /** Whether a sweep at `untilMs`, a moment from now, may find an expired entry or old tombstone. */
+  mayExpireBy(untilMs: number): boolean
+
   /** Removes everything without events. The invalidation rules stay. */
   clear(): void
 

@@ -46,6 +46,24 @@ test('the gossip rate of a member does not grow with the cluster, and each strea
   }
 })
 
+test('the timers of an idle member wake it at most seven times a second', () => {
+  const run = cluster({ nodes: 3, seed: 1 })
+  run.startAll()
+  run.untilReady()
+  run.clock.advance(20_000)
+  const { clock } = run.instance('jackdaw-0')
+  const after = clock.after.bind(clock)
+  const times = new Set<number>()
+  clock.after = (ms, fn) =>
+    after(ms, () => {
+      if (ms > 0) times.add(Math.round(clock.now()))
+      fn()
+    })
+  run.clock.advance(SECONDS * 1000)
+  run.close()
+  assert.ok(times.size <= 7 * SECONDS, `${times.size / SECONDS} times a second`)
+})
+
 test('a member of a large cluster sends each other one fewer heartbeats', () => {
   const { stream } = idleRates(58)
   assert.ok(stream >= 1.5 && stream <= 2.5, `${stream} messages a second for each pair`)

@@ -1,9 +1,13 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { ExpiryMode } from '../../src/cache/operation.ts'
 import { Background } from '../../src/lib/background.ts'
 import type { Clock, Timer } from '../../src/lib/clock.ts'
 import { RoundRobinQueue } from '../../src/lib/request-queue.ts'
 import { Maintenance } from '../../src/store/index.ts'
+import { FakeClock } from '../support/fake-clock.ts'
+import { localCache } from '../support/local-cache.ts'
+import { ask, setOf } from '../support/operations.ts'
 
 const test = suite('maintenance')
 
@@ -89,6 +93,7 @@ function run(
         removed += steps
         return steps === maxSteps
       },
+      mayExpireBy: () => true,
     },
     nowMs: () => clock.now(),
     mayDrop: () => true,
@@ -117,6 +122,23 @@ test('it removes expired entries in short slices, with a tenth of the time while
   const tooMany = run(1_000_000, true)
   assert.ok(tooMany.share > 0.09 && tooMany.share < 0.15, `${tooMany.share} of the time`)
   for (const { worstMs } of [few, many, tooMany]) assert.ok(worstMs < 3, `a slice of ${worstMs} ms`)
+})
+
+test('it sweeps less often while no entry is about to expire, but removes none later for that', () => {
+  for (const ttlMs of [3000, 3070, 3140, 3210, 70_000]) {
+    const clock = new FakeClock()
+    const { cache, store } = localCache({ clock })
+    ask(cache, setOf('k', 'v', { expiry: ExpiryMode.In, expiryMs: ttlMs }))
+    const sweptMs: number[] = []
+    const nowMs = () => cache.nowMs
+    const sweep: typeof store.sweep = (...args) => sweptMs.push(clock.now()) > 0 && store.sweep(...args)
+    const mayExpireBy = (untilMs: number) => store.mayExpireBy(untilMs)
+    const background = new Background(clock, () => 0)
+    new Maintenance({ clock, background, store: { sweep, mayExpireBy }, nowMs, mayDrop: () => true }).start()
+    clock.advance(ttlMs + 110)
+    assert.ok(sweptMs.length < ttlMs / 150, `${sweptMs.length} sweeps`)
+    assert.is(store.stats().entries, 0)
+  }
 })
 
 test.run()

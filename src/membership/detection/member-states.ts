@@ -93,6 +93,10 @@ export class MemberStates {
     this.#gossiper.promptly()
   }
 
+  get hasSuspects(): boolean {
+    return this.#suspicions.size > 0
+  }
+
   /** Declares the suspects dead whose deadline has passed, and returns them. */
   declareDead(): MemberRecord[] {
     const { clock, list, logger, own } = this.#context

@@ -22,6 +22,10 @@ export class Gossiper {
     this.#context = context
   }
 
+  get hasUpdates(): boolean {
+    return this.#update.size > 0
+  }
+
   /** Whether an update about the member `name` is still queued for gossip. */
   spreads(name: string): boolean {
     return this.#update.has(name)
@@ -30,6 +34,7 @@ export class Gossiper {
   /** Queues a member's record for gossip, in place of any earlier update about that member. */
   spread(record: MemberRecord): void {
     this.#update.put(record.name, encodeMessage({ type: 'member', record }))
+    this.#context.wakeGossip()
   }
 
   /**

@@ -56,6 +56,11 @@ export class Seeds {
     this.#seeds = seeds
   }
 
+  /** Whether `liveAt` finds a live member for every seed, so that none needs to be contacted. */
+  areLive(liveAt: (seed: Seed) => string | undefined): boolean {
+    return this.#seeds.values().every((seed) => liveAt(seed) !== undefined)
+  }
+
   /**
    * Returns up to `count` seeds that are due to be contacted, in the order of the list. A seed is
    * skipped if `liveAt` finds a live member at its address. The caller must call `tried` for each

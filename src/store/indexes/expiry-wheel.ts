@@ -83,6 +83,13 @@ export class ExpiryWheel {
     return address
   }
 
+  /** Whether any entry may be due at `untilMs`, which must be close to the wheel's time. */
+  hasDue(untilMs: number): boolean {
+    const heads = this.#heads
+    if (heads[PENDING] !== 0 || heads[ASIDE] !== 0) return true
+    return this.size > 0 && this.#someRing(this.#time, untilMs, (ring) => heads[ring] !== 0)
+  }
+
   isDue(address: number, nowMs: number): boolean {
     return this.#dueMs(address) <= nowMs
   }
@@ -151,17 +158,23 @@ export class ExpiryWheel {
       for (let ring = 0; ring < PENDING; ring++) this.#release(ring)
       return
     }
+    this.#someRing(before, nowMs, this.#release)
+  }
+
+  /** Visits the buckets that the wheel reaches between two times, until `visit` returns true. */
+  #someRing(fromMs: number, toMs: number, visit: (ring: number) => unknown): boolean {
     for (let level = 0; level < LEVELS; level++) {
       const share = SHARES[level] as number
-      const from = Math.floor(before * share)
-      const to = Math.min(Math.floor(nowMs * share), from + BUCKETS)
-      if (from === to) return
-      for (let bucket = from + 1; bucket <= to; bucket++) this.#release(level * BUCKETS + (bucket % BUCKETS))
+      const from = Math.floor(fromMs * share)
+      const to = Math.min(Math.floor(toMs * share), from + BUCKETS)
+      if (from === to) break
+      for (let bucket = from + 1; bucket <= to; bucket++) if (visit(level * BUCKETS + (bucket % BUCKETS))) return true
     }
+    return false
   }
 
   /** Moves all entries of a bucket to the list of pending entries, which may be due. */
-  #release(ring: number): void {
+  readonly #release = (ring: number): void => {
     const released = this.#heads[ring] as number
     if (released === 0) return
     const records = this.#records
