@@ -3,6 +3,10 @@
  * stored big-endian, as in Redis, so IDs are compared as bytes.
  */
 
+import { putAscii } from '../lib/bytes.ts'
+
+const DASH = 0x2d
+
 export const STREAM_ID_BYTES = 16
 export const MAX_ID_PART: bigint = 2n ** 64n - 1n
 
@@ -16,6 +20,13 @@ export function streamId(ms: bigint, sequence: bigint): Buffer {
 /** The ID at `bytes[at]` as clients see it: `1700000000000-0`. */
 export function formatStreamId(bytes: Buffer, at: number = 0): string {
   return `${partAt(bytes, at)}-${partAt(bytes, at + 8)}`
+}
+
+/** Writes the text of `formatStreamId` to `to[0]`, and returns its length, which is at most 41. */
+export function putStreamId(bytes: Buffer, at: number, to: Buffer): number {
+  const dashAt = putAscii(String(partAt(bytes, at)), to, 0)
+  to[dashAt] = DASH
+  return putAscii(String(partAt(bytes, at + 8)), to, dashAt + 1)
 }
 
 /** A `bigint` is slow, and needed only for a part with more than 48 bits. */

@@ -6,7 +6,7 @@
  * A command that trims the stream has three arguments for that: a `TrimBy`, the threshold (a
  * maximum length or a minimum ID), and the most entries to remove.
  */
-import { MalformedError } from '../../lib/bytes.ts'
+import { copyBytes, MalformedError } from '../../lib/bytes.ts'
 import { type CodeOf, codes, tableOf } from '../../lib/codes.ts'
 import { budget, Cost } from '../../model/command-budget.ts'
 import type { ErrorCode } from '../../model/errors.ts'
@@ -143,6 +143,15 @@ function idAfter(last: Buffer, given: Buffer, nowMs: number): Buffer | ErrorCode
   return isFull ? streamId(lastMs + 1n, 0n) : streamId(lastMs, lastSequence + 1n)
 }
 
+/** The command `Add` with the ID in the results, and the remaining arguments. */
+function effectOf({ args, results }: Call): Buffer {
+  const effect = Buffer.allocUnsafe(1 + results.length + args.remainingBytes)
+  effect[0] = StreamCommand.Add
+  copyBytes(results.buffer, 0, results.length, effect, 1)
+  copyBytes(args.buffer, args.end, args.end + args.remainingBytes, effect, 1 + results.length)
+  return effect
+}
+
 function add(call: Call): ErrorCode | null {
   const { args, collection } = call
   const given = args.bytes()
@@ -152,7 +161,7 @@ function add(call: Call): ErrorCode | null {
   call.add(id, 0, id.length)
   // Replicate the command with the generated ID, because a replica would generate a different ID
   // from its own clock.
-  if (given.length === 0) call.effect = Buffer.concat([Buffer.of(StreamCommand.Add), call.results.view(), args.rest()])
+  if (given.length === 0) call.effect = effectOf(call)
   const trim = readTrim(args)
   const fields = args.rest()
   // Work out the trim (MAXLEN or MINID) before adding the entry, so that only the trimmed stream
@@ -177,7 +186,7 @@ function add(call: Call): ErrorCode | null {
   stream.removeFirst(removed)
   if (isKept) stream.append(id, fields)
   else stream.entriesAdded++
-  id.copy(stream.lastId)
+  copyBytes(id, 0, STREAM_ID_BYTES, stream.lastId, 0)
   stream.save()
   if (trimmed > 0) call.event = EventCode.StreamAddAndTrim
   call.changed = true
@@ -246,9 +255,9 @@ function range({ args, collection, results }: Call, isReversed: boolean): void {
   const visit = (): boolean => {
     if (left-- <= 0 || (isReversed ? compareIds(entry.id, low) < 0 : compareIds(entry.id, high) > 0)) return false
     writeString(results, entry.id)
-    const fields = entry.fields()
-    budget.reserve(2 * Cost.number + words.over(fields, 0, fields.length).count() * Cost.reply)
-    writeString(results, fields)
+    const { buffer, length } = entry.decodeFields()
+    budget.reserve(2 * Cost.number + words.over(buffer, 0, length).count() * Cost.reply)
+    writeString(results, buffer, 0, length)
     return true
   }
   if (isReversed) stream.visitBackwards(high, visit)

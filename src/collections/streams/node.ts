@@ -11,7 +11,7 @@
  *
  * No entry depends on another one, so an entry is removed by cutting out its bytes.
  */
-import { ByteWriter, compareBytes, NO_BYTES } from '../../lib/bytes.ts'
+import { ByteWriter, compareBytes, copyBytes, NO_BYTES } from '../../lib/bytes.ts'
 import { budget, Cost } from '../../model/command-budget.ts'
 import { STREAM_ID_BYTES } from '../../model/stream-id.ts'
 import { contentStart, int32At, putUint32, StringReader, stringEnd, writeString } from '../item-encoding.ts'
@@ -43,7 +43,7 @@ const decoded = ByteWriter.scratch()
  * Returns the approximate size of a stream entry without compression. `fields` has the entry's
  * field names and values as encoded strings.
  */
-export function plainBytesOf(fields: Buffer): number {
+export function plainBytesOf(fields: { readonly length: number }): number {
   return STREAM_ID_BYTES + 8 + fields.length
 }
 
@@ -113,10 +113,9 @@ export class StreamNode {
     const lengths = buffer[at] as number
     budget.spend(Cost.probe)
     let from = at + 1
-    for (let i = 0; i < STREAM_ID_BYTES; i++) {
-      const isOwn = i < HALF_ID_BYTES ? i >= HALF_ID_BYTES - (lengths >>> 4) : i >= STREAM_ID_BYTES - (lengths & 15)
-      id[i] = buffer[isOwn ? from++ : this.#baseAt + i] as number
-    }
+    copyBytes(buffer, this.#baseAt, this.#baseAt + STREAM_ID_BYTES, id, 0)
+    for (let i = HALF_ID_BYTES - (lengths >>> 4); i < HALF_ID_BYTES; i++) id[i] = buffer[from++] as number
+    for (let i = STREAM_ID_BYTES - (lengths & 15); i < STREAM_ID_BYTES; i++) id[i] = buffer[from++] as number
     const size = this.#readSize(from)
     this.at = at
     this.#hasNames = (size & 1) === 1
@@ -129,6 +128,11 @@ export class StreamNode {
    * reused by the next call.
    */
   fields(): Buffer {
+    return this.decodeFields().view()
+  }
+
+  /** Like `fields`, but returns the reused writer, which is cheaper than a view. */
+  decodeFields(): ByteWriter {
     const buffer = this.#buffer
     let nameAt = contentStart(buffer, this.#start + NAMES_AT)
     decoded.recycle()
@@ -152,7 +156,7 @@ export class StreamNode {
         decoded.u8(FIRST_NUMERAL + (((buffer[at + (i >>> 1)] as number) >>> (4 * (i & 1))) & 15))
       at += (length + 1) >>> 1
     }
-    return decoded.view()
+    return decoded
   }
 
   /**
@@ -170,8 +174,8 @@ export class StreamNode {
    */
   writeWithout(node: ByteWriter, count: number): number {
     const { at } = this
-    let plainBytes = plainBytesOf(this.fields())
-    for (let left = count - 1; left > 0 && this.next(); left--) plainBytes += plainBytesOf(this.fields())
+    let plainBytes = plainBytesOf(this.decodeFields())
+    for (let left = count - 1; left > 0 && this.next(); left--) plainBytes += plainBytesOf(this.decodeFields())
     writeHeader(node, this.entries - count, this.plainBytes - plainBytes)
     node.raw(this.#buffer, this.#start + NAMES_AT, at).raw(this.#buffer, this.#next, this.#end)
     return plainBytes

@@ -219,7 +219,7 @@ export class Stream {
 
   #replaceNode(): void {
     const { buffer, items } = this.collection
-    buffer.copy(nodeKey, 0, items.keyStart, items.keyEnd)
+    copyBytes(buffer, items.keyStart, items.keyEnd, nodeKey, 0)
     encodeItem(nodeKey)
     items.replace(item.buffer, 0, item.length)
   }
@@ -230,7 +230,7 @@ export class Stream {
    */
   #seekNode(id: Buffer): boolean {
     const { buffer, items } = this.collection
-    id.copy(nodeKey, 1)
+    copyBytes(id, 0, STREAM_ID_BYTES, nodeKey, 1)
     items.seekFirst(() => compareBytes(buffer, items.keyStart, items.keyEnd, nodeKey, 0, nodeKey.length) <= 0)
     return items.previous() && this.#openNode()
   }

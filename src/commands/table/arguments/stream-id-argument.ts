@@ -2,6 +2,7 @@
  * Parses the IDs of stream entries, which have the form `ms-sequence` or only `ms`. The functions
  * throw `ReplyError` for an invalid ID.
  */
+import { NO_BYTES } from '../../../lib/bytes.ts'
 import { MAX_ID_PART, streamId } from '../../../model/stream-id.ts'
 import type { Arguments } from '../../arguments.ts'
 import { ReplyError } from '../../reply-error.ts'
@@ -43,7 +44,7 @@ export function idArgument(args: Arguments, i: number): Buffer {
 
 /** Parses the ID argument of XADD for `StreamCommand.Add`. `ms-*` and `*` are valid too. */
 export function newIdArgument(args: Arguments, i: number): Buffer {
-  return args.is(i, '*') ? Buffer.alloc(0) : parse(textOf(args, i), 0n, true)
+  return args.is(i, '*') ? NO_BYTES : parse(textOf(args, i), 0n, true)
 }
 
 /**

@@ -5,7 +5,6 @@
 import type { Operation } from '../../../cache/operation.ts'
 import { StreamCommand, StreamRefusal, TrimBy } from '../../../collections/index.ts'
 import { Cost } from '../../../model/command-budget.ts'
-import { formatStreamId } from '../../../model/stream-id.ts'
 import type { Arguments } from '../../arguments.ts'
 import { checkWork, NO_SUCH_KEY, ReplyError, SYNTAX_ERROR, wrongNumberOfArguments } from '../../reply-error.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
@@ -13,7 +12,7 @@ import { boundArgument, idArgument, LOWEST_ID, newIdArgument } from '../argument
 import { ONE_KEY, probes, reads, replyOk, writes } from '../builders.ts'
 import { collectionAction, prepareList, prepareStrings, replyCount, resultsOf } from '../collections/actions.ts'
 import type { CommandRow, OneOperation } from '../command.ts'
-import { refusable, writeEntries } from './replies.ts'
+import { refusable, writeEntries, writeId } from './replies.ts'
 
 /** A count or limit that stands for "no limit". */
 export const ALL: number = Number.MAX_SAFE_INTEGER
@@ -77,7 +76,8 @@ function prepareAdd(args: Arguments, operation: Operation): void {
   const { trim, mayCreate, id, fieldsAt } = writeOptions(args, true)
   const words = args.count - fieldsAt
   if (id === null || words === 0 || words % 2 !== 0) throw new ReplyError(wrongNumberOfArguments('xadd'))
-  if (id.equals(LOWEST_ID)) throw new ReplyError('ERR The ID specified in XADD must be greater than 0-0')
+  if (id.length > 0 && id.equals(LOWEST_ID))
+    throw new ReplyError('ERR The ID specified in XADD must be greater than 0-0')
   prepareList(args, operation, 1, mayCreate ? StreamCommand.Add : StreamCommand.Extend, [id, ...trim], fieldsAt)
 }
 
@@ -153,7 +153,7 @@ export const STREAM_COMMANDS: readonly CommandRow[] = [
       prepare: prepareAdd,
       writeReply: (reply, outcome) => {
         const results = resultsOf(outcome)
-        if (results.hasMore) reply.text(formatStreamId(results.bytes()))
+        if (results.hasMore) writeId(reply, results)
         else reply.nil()
       },
     },

@@ -1,6 +1,6 @@
 /** Helpers that turn the results of internal stream commands into RESP replies. */
 import { refusalOf, StreamRefusal, StringReader } from '../../../collections/index.ts'
-import { formatStreamId } from '../../../model/stream-id.ts'
+import { putStreamId } from '../../../model/stream-id.ts'
 import type { Arguments } from '../../arguments.ts'
 import { NO_SUCH_KEY, ReplyError } from '../../reply-error.ts'
 import type { ReplyWriter } from '../../reply-writer.ts'
@@ -11,9 +11,10 @@ import type { OneOperation } from '../command.ts'
 export type Refusals = (refusal: StreamRefusal, args: Arguments) => string
 
 const fields = new StringReader()
+const idText = Buffer.allocUnsafeSlow(128)
 
 export function writeId(reply: ReplyWriter, results: StringReader): void {
-  reply.text(formatStreamId(results.buffer, results.next().start))
+  reply.bulk(idText, 0, putStreamId(results.buffer, results.next().start, idText))
 }
 
 export function writeInteger(reply: ReplyWriter, results: StringReader): void {
