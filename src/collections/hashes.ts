@@ -110,8 +110,11 @@ function increment(sum: typeof addInteger, invalid: ErrorCode): CollectionComman
     item.reset()
     item.raw(buffer, at, end).raw(results.buffer, 0, results.length)
     const moreBytes = item.length - (exists ? items.itemBytes : 0)
+    const wasLarge = collection.isLarge
     collection.edit(moreBytes > 0 ? 1 : 0, moreBytes)
-    if (items.find(buffer, start, end)) items.replace(item.buffer, 0, item.length)
+    // The cursor stays valid, unless the collection has become large.
+    if (exists && (collection.isLarge === wasLarge || items.find(buffer, start, end)))
+      items.replace(item.buffer, 0, item.length)
     else items.add(item.buffer, 0, item.length)
     call.changed = true
     return null

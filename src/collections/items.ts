@@ -93,23 +93,27 @@ export function scanItems(call: Call): ErrorCode | null {
   const pattern = args.hasMore ? args.bytes() : null
   call.reserveReply(Math.min(count, items.length), false)
   let error: ErrorCode | null = null
+  // Neighbouring results are copied together.
+  let [runStart, runEnd] = [0, 0]
   const visit = ({ at, itemBytes, keyStart, keyEnd }: Sequence): void => {
     if (error !== null) return
-    const extraSteps = MATCH_STEPS_PER_BYTE * (keyEnd - keyStart)
-    budget.spend(Cost.visit + (pattern === null ? 0 : extraSteps * Cost.byte))
+    const extraSteps = pattern === null ? 0 : MATCH_STEPS_PER_BYTE * (keyEnd - keyStart)
+    budget.spend(Cost.visit + extraSteps * Cost.byte)
     const matches = pattern === null || tryGlob(pattern, buffer, keyStart, keyEnd, false, extraSteps)
     if (matches === null) error = 'PATTERN_TOO_COSTLY'
     if (!matches) return
-    results.raw(
-      buffer,
-      (parts & ItemPart.Keys) === 0 ? keyEnd : at,
-      (parts & ItemPart.Values) === 0 ? keyEnd : at + itemBytes,
-    )
+    const start = (parts & ItemPart.Keys) === 0 ? keyEnd : at
+    if (start !== runEnd) {
+      results.raw(buffer, runStart, runEnd)
+      runStart = start
+    }
+    runEnd = (parts & ItemPart.Values) === 0 ? keyEnd : at + itemBytes
   }
   call.count =
     isLarge && kind === ValueKind.SortedSet
       ? scanElements(collection, cursor, count, visit)
       : items.scan(cursor, count, () => visit(items))
+  results.raw(buffer, runStart, runEnd)
   return error
 }
 

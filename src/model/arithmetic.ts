@@ -84,6 +84,7 @@ interface Extended {
 }
 
 const MANTISSA_BITS = 64
+const MAX_MANTISSA = 2n ** BigInt(MANTISSA_BITS) - 1n
 /** The binary exponent of the lowest mantissa bit in the smallest and in the largest number. */
 const MIN_EXPONENT = -16_445
 const MAX_EXPONENT = 16_383 - 63
@@ -94,12 +95,13 @@ const MAX_EXPONENT = 16_383 - 63
 const MAX_DECIMAL_EXPONENT = 5_000
 /** Redis prints this many digits after the decimal point, and then removes trailing zeros. */
 const PRINTED_DIGITS = 17
+const PRINTED_SCALE = 10n ** BigInt(PRINTED_DIGITS)
 const MAX_TEXT = 5 * 1024
 
 /** Adds two decimal fractions, as INCRBYFLOAT does. The result is valid until the next addition. */
 export function addFloat(stored: Item | null, amount: Item): Item | ErrorCode {
-  const base = stored === null ? { mantissa: 0n, exponent: 0 } : parseFloat80(stored.valueBytes())
-  const added = parseFloat80(amount.valueBytes())
+  const base = stored === null ? { mantissa: 0n, exponent: 0 } : parseFloat80(stored)
+  const added = parseFloat80(amount)
   if (base === 'nothing' || added === 'nothing') return 'NOT_A_NUMBER'
   if (base === 'infinite' || added === 'infinite') return 'OVERFLOW'
   const exponent = Math.min(base.exponent, added.exponent)
@@ -109,9 +111,9 @@ export function addFloat(stored: Item | null, amount: Item): Item | ErrorCode {
   return rounded === null ? 'OVERFLOW' : SUM.setValue(Buffer.from(print(rounded)))
 }
 
-function parseFloat80(bytes: Buffer): Extended | 'infinite' | 'nothing' {
-  if (bytes.length > MAX_TEXT) return 'nothing'
-  const text = bytes.toString('latin1')
+function parseFloat80({ value: bytes, valueStart, valueEnd }: Item): Extended | 'infinite' | 'nothing' {
+  if (valueEnd - valueStart > MAX_TEXT) return 'nothing'
+  const text = bytes.toString('latin1', valueStart, valueEnd)
   const match = /^([+-]?)(?:(\d+)\.?(\d*)|\.(\d+))(?:[eE]([+-]?\d+))?$/.exec(text)
   if (match === null) return /^[+-]?inf(inity)?$/i.test(text) ? 'infinite' : 'nothing'
   const [, sign, whole = '', afterPoint, onlyFraction, power = '0'] = match
@@ -135,16 +137,16 @@ function round(numerator: bigint, denominator: bigint, exponent: number): Extend
   if (numerator === 0n) return { mantissa: 0n, exponent: 0 }
   const negative = numerator < 0n
   const magnitude = negative ? -numerator : numerator
-  // Scale the quotient so that it has one or two bits more than the mantissa can hold. The loop
-  // below removes the extra bits.
-  let shift = MANTISSA_BITS + 1 - (bits(magnitude) - bits(denominator))
+  // Scale the quotient so that it fills the mantissa, or has one bit more. The loop below removes
+  // that bit.
+  let shift = MANTISSA_BITS - (bits(magnitude) - bits(denominator))
   let lowest = exponent - shift
   if (lowest < MIN_EXPONENT) {
     shift -= MIN_EXPONENT - lowest
     lowest = MIN_EXPONENT
   }
   let mantissa = divideToEven(magnitude, denominator, shift)
-  while (bits(mantissa) > MANTISSA_BITS) {
+  while (mantissa > MAX_MANTISSA) {
     // Divide again instead of shifting the rounded quotient, which would round twice.
     shift--
     lowest++
@@ -159,21 +161,28 @@ function divideToEven(numerator: bigint, denominator: bigint, shift: number): bi
   const top = shift >= 0 ? numerator << BigInt(shift) : numerator
   const bottom = shift >= 0 ? denominator : denominator << BigInt(-shift)
   const quotient = top / bottom
-  const twice = (top % bottom) * 2n
+  const twice = (top - quotient * bottom) << 1n
   return twice > bottom || (twice === bottom && (quotient & 1n) === 1n) ? quotient + 1n : quotient
 }
 
 function bits(value: bigint): number {
-  return value === 0n ? 0 : value.toString(2).length
+  if (value === 0n) return 0
+  const estimate = Math.floor(Math.log2(Number(value)))
+  if (estimate === Number.POSITIVE_INFINITY) return value.toString(2).length
+  // Rounding can make the estimate wrong by one, so the highest bits are counted exactly.
+  const skipped = Math.max(0, estimate - 8)
+  return skipped + 32 - Math.clz32(Number(value >> BigInt(skipped)))
 }
 
 function print({ mantissa, exponent }: Extended): string {
   const negative = mantissa < 0n
   const magnitude = negative ? -mantissa : mantissa
-  const scaled = divideToEven(magnitude * 10n ** BigInt(PRINTED_DIGITS), 1n, exponent)
+  const scaled = divideToEven(magnitude * PRINTED_SCALE, 1n, exponent)
   const digits = scaled.toString().padStart(PRINTED_DIGITS + 1, '0')
   const whole = digits.slice(0, -PRINTED_DIGITS)
-  const fraction = digits.slice(-PRINTED_DIGITS).replace(/0+$/, '')
+  let end = digits.length
+  while (end > whole.length && digits.charCodeAt(end - 1) === ZERO) end--
+  const fraction = digits.slice(whole.length, end)
   const text = fraction === '' ? whole : `${whole}.${fraction}`
   return negative && text !== '0' ? `-${text}` : text
 }

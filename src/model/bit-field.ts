@@ -8,6 +8,7 @@
 
 import { type CodeOf, codes } from '../lib/codes.ts'
 import { budget, Cost } from './command-budget.ts'
+import type { Item } from './item.ts'
 
 export const FieldAction = codes('FieldAction', {
   Read: 0,
@@ -42,6 +43,10 @@ export interface FieldAccess {
 const ENCODED_BYTES = 16
 const SIGNED = 0x80
 
+/** Converts a `bigint` without the temporary ones of `Buffer.writeBigInt64BE`. */
+const wide = new BigInt64Array(1)
+const halves = new Int32Array(wide.buffer)
+
 /** Encodes each access in 16 bytes: u8 action | u8 overflow | u16 type | u32 offset | i64 value. */
 export function encodeFieldAccesses(accesses: readonly FieldAccess[]): Buffer {
   const encoded = Buffer.allocUnsafe(accesses.length * ENCODED_BYTES)
@@ -51,20 +56,24 @@ export function encodeFieldAccesses(accesses: readonly FieldAccess[]): Buffer {
     encoded[at + 1] = overflow
     encoded.writeUInt16BE((signed ? SIGNED : 0) | width, at + 2)
     encoded.writeUInt32BE(offset, at + 4)
-    at = encoded.writeBigInt64BE(value, at + 8)
+    wide[0] = value
+    encoded.writeInt32BE(halves[1] as number, at + 8)
+    at = encoded.writeInt32BE(halves[0] as number, at + 12)
   }
   return encoded
 }
 
 function accessAt(encoded: Buffer, at: number): FieldAccess {
   const type = encoded.readUInt16BE(at + 2)
+  halves[1] = encoded.readInt32BE(at + 8)
+  halves[0] = encoded.readInt32BE(at + 12)
   return {
     action: encoded[at] as FieldAction,
     overflow: encoded[at + 1] as Overflow,
     signed: (type & SIGNED) !== 0,
     width: Math.min(64, type & (SIGNED - 1)),
     offset: encoded.readUInt32BE(at + 4),
-    value: encoded.readBigInt64BE(at + 8),
+    value: wide[0] as bigint,
   }
 }
 
@@ -80,13 +89,15 @@ interface FieldResults {
   readonly length: number
 }
 
+type Value = Pick<Item, 'value' | 'valueStart' | 'valueEnd'>
+
 /** Executes the encoded BITFIELD accesses in order, without changing `bytes`. */
-export function accessFields(encoded: Buffer, bytes: Buffer): FieldResults {
+export function accessFields({ value: encoded, valueStart, valueEnd }: Value, bytes: Buffer): FieldResults {
   const changes = new Map<number, number>()
-  budget.reserve((encoded.length / ENCODED_BYTES) * 8 * Cost.argument)
+  budget.reserve(((valueEnd - valueStart) / ENCODED_BYTES) * 8 * Cost.argument)
   let results = ''
   let { length } = bytes
-  for (let at = 0; at + ENCODED_BYTES <= encoded.length; at += ENCODED_BYTES) {
+  for (let at = valueStart; at + ENCODED_BYTES <= valueEnd; at += ENCODED_BYTES) {
     const { action, signed, width, offset, value, overflow } = accessAt(encoded, at)
     budget.spend(4 * Cost.number)
     const cut = signed ? BigInt.asIntN : BigInt.asUintN

@@ -166,8 +166,11 @@ export class HyperLogLog {
    * merged in, as in Redis.
    */
   #maySparse = true
+  /** How many registers have each value. Valid only as long as `#maySparse` is true. */
+  readonly #counts = new Int32Array(64).fill(REGISTERS, 0, 1)
 
   clear(): this {
+    this.#counts.fill(0)[0] = REGISTERS
     this.#dense.fill(0)
     this.#isEmpty = true
     this.#maySparse = true
@@ -215,7 +218,8 @@ export class HyperLogLog {
   }
 
   estimate(): number {
-    countDense(this.#dense)
+    if (this.#maySparse) counts.set(this.#counts)
+    else countDense(this.#dense)
     return estimateFromCounts()
   }
 
@@ -236,6 +240,8 @@ export class HyperLogLog {
     const dense = this.#dense
     const old = registerOf(dense, index)
     if (rank <= old) return false
+    ;(this.#counts[old] as number)--
+    ;(this.#counts[rank] as number)++
     const at = HEADER_BYTES + ((6 * index) >>> 3)
     const flipped = (old ^ rank) << ((6 * index) & 7)
     dense[at] = (dense[at] as number) ^ flipped

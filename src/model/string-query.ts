@@ -53,7 +53,8 @@ export function fieldsQuery(accesses: Buffer): Buffer {
 export function answerQuery(request: Item, string: Buffer): Buffer | number | null {
   const { value: query, valueStart: at, valueEnd } = request
   const code = query[at]
-  if (code === StringQuery.Fields) return Buffer.from(accessFields(query.subarray(at + 1, valueEnd), string).results)
+  if (code === StringQuery.Fields)
+    return Buffer.from(accessFields({ value: query, valueStart: at + 1, valueEnd }, string).results)
   if (valueEnd - at !== RANGE_BYTES) return null
   const unitBits = query[at + 1] === 1 ? 1 : 8
   const units = (string.length * 8) / unitBits

@@ -114,6 +114,8 @@ const MIN_OWN_USE = 7 / 8
  */
 const TAG_STEPS = 256
 
+const NO_SIZES = Array.from({ length: DATABASES }, () => ({ keys: 0, expiring: 0 }))
+
 export class SlabStore implements Store {
   log: StoreLog | null = null
   keepsRules = false
@@ -665,8 +667,9 @@ export class SlabStore implements Store {
   sizesIn(slots: SlotSet): ReturnType<Store['sizesIn']> {
     const keys = this.#indexes.live.inSlots(slots)
     const expiring = this.#indexes.expiring.inSlots(slots)
-    const sizes = []
-    for (let i = 0; i < DATABASES; i++) sizes.push({ keys: keys[i] as number, expiring: expiring[i] as number })
+    const sizes = NO_SIZES.slice()
+    for (let i = 0; i < DATABASES; i++)
+      if (keys[i] !== 0) sizes[i] = { keys: keys[i] as number, expiring: expiring[i] as number }
     return sizes
   }
 

@@ -126,7 +126,9 @@ function rankAction(command: string, options: number): OneOperation {
     prepare: (args, operation) => {
       if (args.count > OPTIONS_AT + 2) throw new ReplyError(wrongNumberOfArguments(command))
       if (args.count === OPTIONS_AT + 2 && !args.is(OPTIONS_AT + 1, 'WITHSCORE')) throw new ReplyError(SYNTAX_ERROR)
-      prepareStrings(args, operation, KEY_AT, SortedSetCommand.Rank, options, args.bytes(OPTIONS_AT))
+      commandWriter.begin(SortedSetCommand.Rank, INTEGER_BYTES + stringBytes(args.length(OPTIONS_AT))).integer(options)
+      commandWriter.string(args.buffer, args.start(OPTIONS_AT), args.end(OPTIONS_AT))
+      commandWriter.end(on(operation, Op.ReadCollection, args, KEY_AT))
     },
     needsArguments: ({ count }) => count > OPTIONS_AT + 1,
     writeReply: (reply, outcome, args) => {

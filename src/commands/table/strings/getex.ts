@@ -63,6 +63,13 @@ function option(args: Arguments): number {
   return found
 }
 
+/** Whether `replyGetex` needs the arguments, because their expiry may be invalid. */
+export function mayBeInvalid(args: Arguments): boolean {
+  if (args.count <= OPTIONS_AT + 1) return false
+  const isPair = args.count === OPTIONS_AT + 2 && expiryFormat(args, OPTIONS_AT) !== null
+  return !isPair || fault(args, OPTIONS_AT + 1, scratch) !== null
+}
+
 /** Sets the expiry of the operation. Returns an error reply if the value is invalid. */
 function fault(args: Arguments, amountAt: number, operation: Operation): string | null {
   try {

@@ -25,7 +25,7 @@ import type { CommandRow } from '../command.ts'
 import { failureText } from '../failure-reply.ts'
 import { BIT_COMMANDS } from './bits.ts'
 import { DELEX } from './delex.ts'
-import { prepareGetex, replyGetex } from './getex.ts'
+import { mayBeInvalid, prepareGetex, replyGetex } from './getex.ts'
 import { LCS } from './lcs.ts'
 import { MULTIPLE_STRING_COMMANDS } from './multiple.ts'
 import { NUMBER_COMMANDS } from './number.ts'
@@ -191,7 +191,7 @@ const SINGLE: readonly CommandRow[] = [
     since: '6.2.0',
     complexity: 'O(1)',
     syntax: 'key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]',
-    action: { kind: 'one', prepare: prepareGetex, needsArguments: () => true, writeReply: replyGetex },
+    action: { kind: 'one', prepare: prepareGetex, needsArguments: mayBeInvalid, writeReply: replyGetex },
   },
   {
     name: 'STRLEN',
