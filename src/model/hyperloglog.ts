@@ -53,7 +53,7 @@ const MAX_PATCHED_ELEMENTS = 1024
 
 /** Scratch space: how many registers have each value. */
 const counts = new Int32Array(64)
-/** Scratch space for the counts of the four registers in three bytes, or of a sparse value's runs. */
+/** Scratch space for four partial sets of counts, or for how often each sparse run occurs. */
 const tally = new Int32Array(256)
 
 /** Elements as ranges of one buffer. */

@@ -126,7 +126,7 @@ export class ClusterCommands implements Cluster {
     if (!this.#isCounting) this.#countSoon()
   }
 
-  /** Messages leave at the end of the turn anyway, so the count waits for the callers until then. */
+  /** Messages leave at the end of the turn anyway, so further callers may join until then. */
   #countSoon(): void {
     this.#isCounting = true
     if (this.#context.ownership.primarySlots.size === SLOT_COUNT) this.#count()

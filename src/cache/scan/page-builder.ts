@@ -106,7 +106,7 @@ export class PageBuilder<Item extends ScannedKey> {
     return { found, positions: this.#positions, end: Math.min(position, END) }
   }
 
-  /** Only the first slot with items is divided. Its first position stays even if it is too large. */
+  /** Only the first slot with items is divided. Its first position stays, however large. */
   #cut(end: number): number {
     const { contents, wholeSlotBytes } = this.#selection
     const inSlot = this.#found.splice(this.#earlierItems)

@@ -15,7 +15,7 @@ const LIGHT_KEYS = 1 / 16
 /** A script may run a command for each argument, so this many arguments count as one key. */
 const SCRIPT_ARGUMENTS_PER_KEY = 8
 
-/** A page of SCAN costs about as much as one key for every `COUNT` of `perKey`, or as `least` keys. */
+/** SCAN counts as its `COUNT` divided by `perKey`, but as at least `least` keys. */
 const SCAN_KEYS = { perKey: 8, least: 16 } as const
 
 /** The commands without keys that iterate over the keys of all members. */
