@@ -520,7 +520,7 @@ export interface Store {
    */
   sweep(nowMs: number, maxSteps: number, mayDrop: (slot: number, reason: DropReason) => boolean): boolean
 
-  /** Whether a sweep at `untilMs`, a moment from now, may find an expired entry or old tombstone. */
+  /** Whether a sweep at `untilMs`, a moment from now, may find anything to remove. */
   mayExpireBy(untilMs: number): boolean
 
   /** Removes everything without events. The invalidation rules stay. */

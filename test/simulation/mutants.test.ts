@@ -16,8 +16,15 @@ const test = suite('simulation: mutants')
 const SEEDS = fileURLToPath(new URL('./chaos/seeds.ts', import.meta.url))
 const MUTATED_TEST = fileURLToPath(new URL('./chaos/mutated-test.ts', import.meta.url))
 
+/** A test that fails may leave servers behind, which keep its process running. */
+const HANG_MS = 300_000
+
 function run(...args: readonly string[]): SpawnSyncReturns<string> {
-  return spawnSync(process.execPath, args, { encoding: 'utf8', env: { ...process.env, NO_COLOR: '1' } })
+  return spawnSync(process.execPath, args, {
+    encoding: 'utf8',
+    env: { ...process.env, NO_COLOR: '1' },
+    timeout: HANG_MS,
+  })
 }
 
 for (const [name, mutant] of Object.entries(MUTANTS)) {

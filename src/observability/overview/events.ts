@@ -3,7 +3,6 @@
  * notices, so several members may record the same event, or parts of it. `describeEvents` merges
  * their records and describes each event in a sentence.
  */
-import { QUIET_MS } from '../../lib/clock.ts'
 import { countOf, durationOf, listOf } from '../../lib/words.ts'
 
 export const EVENT_KINDS = [
@@ -54,7 +53,7 @@ export interface ShownEvent {
 }
 
 /** How often the monitor checks for new events. */
-export const NOTICE_MS = QUIET_MS
+export const NOTICE_MS = 250
 const KEPT_RECORDS = 50
 const SHOWN_EVENTS = 30
 /**
