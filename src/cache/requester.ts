@@ -38,6 +38,10 @@ export interface Requester {
 export interface Chain {
   /** Identifies the latest of these transactions. `null` if there is none. */
   last: object | null
+  /** True if the client has lost a permission. Transactions that wait for a predecessor fail. */
+  isRevoked: boolean
+  /** During a pause, the writes among them keep waiting. */
+  readonly server: { readonly pause: object | null }
 }
 
 /** Whether the client's next transaction must join a chain. */

@@ -162,4 +162,23 @@ test('transactions whose values are too large for one lock succeed one by one, i
   scene.run.close()
 })
 
+for (const event of ['CLIENT PAUSE', 'the loss of a permission']) {
+  test(`after ${event}, the waiting writes of a chain do not begin`, () => {
+    const { scene, via, a, b, ask } = start()
+    ask(`RPUSH ${a[0]} ${'x '.repeat(20)}x`)
+    scene.setRoundTrip(ROUND_TRIP_MS)
+    const mover = scene.connect(via)
+    mover.send(new Array(20).fill(`LMOVE ${a[0]} ${b[0]} LEFT RIGHT`))
+    scene.run.clock.advance(ROUND_TRIP_MS / 2)
+    if (event === 'CLIENT PAUSE') ask('CLIENT PAUSE 9000 WRITE')
+    else mover.session.order.abandon()
+    scene.run.clock.advance(2000)
+    assert.equal(ask(`LLEN ${b[0]}`), [':1'])
+    ask('CLIENT UNPAUSE')
+    scene.run.runUntil(() => mover.replies.length === 20, 60_000, 'the replies', 1)
+    assert.equal(ask(`LLEN ${b[0]}`), [event === 'CLIENT PAUSE' ? ':20' : ':1'])
+    scene.run.close()
+  })
+}
+
 test.run()

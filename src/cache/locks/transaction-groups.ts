@@ -16,7 +16,7 @@
 import { type Clock, coalesced } from '../../lib/clock.ts'
 import type { CacheError } from '../../model/errors.ts'
 import { AckMode } from '../operation.ts'
-import { LOCK_MS, MAX_BATCH_EXECUTION_MS, MAX_GROUP_KEYS } from '../options.ts'
+import { LOCK_MS, MAX_BATCH_EXECUTION_MS, MAX_GROUP_KEYS, PAUSE_CHECK_MS } from '../options.ts'
 import { ABANDONED, isAbandoned } from '../requester.ts'
 import { UNKNOWN_BYTES } from '../response-room.ts'
 import { GroupPace } from './group-pace.ts'
@@ -103,7 +103,14 @@ export class TransactionGroups {
     request.done(error)
     if (next === null) return
     next.previous = null
-    if (next.group === null) this.#clock.soon(() => this.#start(next))
+    if (next.group === null) this.#clock.soon(() => this.#follow(next))
+  }
+
+  /** Starts a job whose predecessor is answered. */
+  #follow(job: Job): void {
+    if (!isHeld(job)) this.#start(job)
+    else if (job.request.requester?.chain?.isRevoked) this.#answer(job, ABANDONED)
+    else this.#clock.after(PAUSE_CHECK_MS, () => this.#follow(job))
   }
 
   #begin(): void {
@@ -139,8 +146,8 @@ export class TransactionGroups {
       for (const job of group) {
         const { room, timing } = job.request
         const nowMs = clock.now()
-        if (nowMs > endMs || isAbandoned(job.request, nowMs - job.arrivedMs) || room?.take(UNKNOWN_BYTES) === false)
-          this.#leave(job)
+        const mustLeave = isAbandoned(job.request, nowMs - job.arrivedMs) || (job.previous !== null && isHeld(job))
+        if (nowMs > endMs || mustLeave || room?.take(UNKNOWN_BYTES) === false) this.#leave(job)
         else {
           timing?.enter('execute', nowMs)
           operations.beginTransaction()
@@ -173,6 +180,12 @@ export class TransactionGroups {
     }
     if (job.previous === null) this.#clock.soon(() => this.#start(job))
   }
+}
+
+/** Whether a job that has waited for its predecessor must not begin now. */
+function isHeld({ request: { requester, writes } }: Job): boolean {
+  const chain = requester?.chain
+  return chain !== undefined && (chain.isRevoked || (writes && chain.server.pause !== null))
 }
 
 /**

@@ -22,7 +22,7 @@ function scene() {
   const client = (hasGivenUp = false): Requester => ({
     gone: false,
     hasGivenUp: () => hasGivenUp,
-    chain: { last: null },
+    chain: { last: null, isRevoked: false, server: { pause: null } },
   })
   const add = (name: string, requester: Requester, change: Partial<CrossSlotRequest> = {}) =>
     groups.add({
@@ -58,7 +58,7 @@ test('a transaction that leaves its group takes its successors along, and they r
   add('c', one)
   add('x', client())
   assert.equal([step(), step(), step(), step()], [['ax'], ['b'], ['c'], []])
-  assert.equal([answers, one.chain], [['a done', 'x done', 'b done', 'c done'], { last: null }])
+  assert.equal([answers, one.chain?.last], [['a done', 'x done', 'b done', 'c done'], null])
 })
 
 test('after a refusal each transaction runs alone, but writes with an unknown outcome are not repeated', () => {
