@@ -204,8 +204,8 @@ export class BatchRunner {
   }
 
   /**
-   * Executes the operation at index `i`, and returns the size of its result in bytes. Returns -1,
-   * without any change, if the operation fails or would have to wait.
+   * Executes the operation at index `i`, and returns the size of its result or the growth of its
+   * value in bytes. Returns -1, without any change, if the operation fails or would have to wait.
    */
   #operate(batch: OperationBatch, i: number, each: OnOutcome): number {
     const operation = batch.operations[i] as Operation
@@ -216,15 +216,14 @@ export class BatchRunner {
     operation.maxResultBytes = SMALL_RESULT_BYTES
     const operations = this.#operations
     const { found, handle } = operations.state
-    const outcome =
-      code === Op.Get
-        ? operations.run(operation, slot)
-        : operations.runFound(operation, slot, this.#context.store.peekAt(batch, i, found, handle))
+    const isFound = code !== Op.Get && this.#context.store.peekAt(batch, i, found, handle)
+    const oldBytes = isFound ? found.valueEnd - found.valueStart : 0
+    const outcome = code === Op.Get ? operations.run(operation, slot) : operations.runFound(operation, slot, isFound)
     if (outcome.error !== null) return -1
     this.#counters.count(code)
     this.#counters.countRead(code, outcome)
     each(i, outcome)
-    const { entry } = outcome
-    return entry === null ? 0 : entry.valueEnd - entry.valueStart
+    const { entry, length, written } = outcome
+    return Math.max(entry === null ? 0 : entry.valueEnd - entry.valueStart, written ? length - oldBytes : 0)
   }
 }
