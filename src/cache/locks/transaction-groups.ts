@@ -27,7 +27,7 @@ import { type LeaveQueue, queueOf, TransactionQueues } from './transaction-queue
 /** A transaction without an answer. */
 interface Job {
   readonly request: CrossSlotRequest
-  readonly arrivedMs: number
+  arrivedMs: number
   /** The neighbours in the chain that have no answer either. */
   previous: Job | null
   next: Job | null
@@ -103,6 +103,8 @@ export class TransactionGroups {
     request.done(error)
     if (next === null) return
     next.previous = null
+    // If this job was dropped because its client has given up, the next one must be dropped too.
+    if (error !== null) next.arrivedMs = job.arrivedMs
     if (next.group === null) this.#clock.soon(() => this.#follow(next))
   }
 
@@ -164,7 +166,7 @@ export class TransactionGroups {
         else this.#leave(job)
       }
     }
-    const keys = jobs.flatMap(({ request }) => request.keys)
+    const keys = uniqueKeys(jobs)
     const sinceMs = Math.min(...jobs.map(({ turn }) => turn?.sinceMs() ?? startedMs))
     const turn = { sinceMs: () => sinceMs, leaveQueue: () => {} }
     this.#attempt({ keys, writes, ack, isGroup: true, requester: null, room: null, timing: null, ...turn, run, done })
@@ -180,6 +182,13 @@ export class TransactionGroups {
     }
     if (job.previous === null) this.#clock.soon(() => this.#start(job))
   }
+}
+
+/** A key that several jobs use is locked and sent only once. */
+function uniqueKeys(jobs: readonly Job[]): Buffer[] {
+  const byName = new Map<string, Buffer>()
+  for (const { request } of jobs) for (const key of request.keys) byName.set(key.toString('latin1'), key)
+  return [...byName.values()]
 }
 
 /** Whether a job that has waited for its predecessor must not begin now. */

@@ -47,7 +47,7 @@ function scene() {
       return executed.join('')
     })
   }
-  return { clock, client, add, step, answers }
+  return { clock, client, add, step, answers, attempts }
 }
 
 test('a transaction that leaves its group takes its successors along, and they run after its predecessor', () => {
@@ -92,11 +92,18 @@ test('the waiting transactions of a client that has given up are dropped', () =>
   const { clock, client, add, step, answers } = scene()
   const one = client(true)
   add('a', one)
-  add('b', one)
   add('x', client())
   clock.advance(HALF_CLOSE_MS)
+  add('b', one)
   assert.equal([step(), step('TRY_AGAIN'), step()], [['x'], ['a'], []])
   assert.equal(answers, ['x done', 'a TRY_AGAIN', 'b TRY_AGAIN'])
+})
+
+test('a group asks only once for a key that several of its transactions use', () => {
+  const { clock, client, add, attempts } = scene()
+  for (const name of 'aba') add(name, client())
+  clock.advance(5)
+  assert.equal(attempts[0]?.keys.map(String), ['a', 'b'])
 })
 
 test.run()
