@@ -18,8 +18,8 @@ const ZERO = 0x30
 
 /**
  * Reads a little-endian 32-bit integer. `Buffer.readInt32LE` is not used because it checks its
- * arguments, and these checks took a tenth of the time of a command on a large collection. The
- * result is signed, because V8 would keep unsigned positions as doubles in all fields they reach.
+ * arguments, which slows down commands on large collections. The result is signed, because V8 would
+ * keep unsigned positions as doubles in all fields they reach.
  */
 export function int32At(buffer: Buffer, at: number): number {
   return (

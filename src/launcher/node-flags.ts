@@ -3,10 +3,9 @@
  *
  * The semi-spaces of the young generation have 2 MiB instead of 16. The buffers of messages between
  * members are mostly outside the heap, and only a collection of the young generation frees them. If
- * it runs too rarely, V8 marks the whole heap instead, several times per second. With 4 MiB, a
- * member that executes forwarded requests spent more than a third of its CPU time on garbage
- * collection. Because of the more frequent collections, an HTTP POST takes 10 % longer. A GET does
- * not.
+ * it runs too rarely, V8 marks the whole heap instead, several times per second. With forwarded
+ * requests, that already happens at 4 MiB. The more frequent collections make an HTTP POST slightly
+ * slower, but not a GET.
  *
  * With `--expose-gc`, the server can start collections for large values (src/lib/garbage.ts).
  * V8 counts their buffers against the limit of the heap. A limit of twice the heap keeps V8 from
@@ -28,7 +27,7 @@ export const NODE_FLAGS: readonly string[] = [
  * Variables for the allocator, which `Dockerfile` repeats. That of glibc keeps most freed memory,
  * so the peaks of connections, buffers and scripts add up, and released segments of the store stay
  * resident. jemalloc (Debian: `libjemalloc2`) gives pages back that were unused for 100 ms. With
- * a second, large buffers that were freed still took over 100 MiB under hostile clients.
+ * a longer delay, hostile clients can keep many freed large buffers resident.
  */
 export const MALLOC_VARIABLES: readonly string[] = [
   'LD_PRELOAD=libjemalloc.so.2',

@@ -97,7 +97,7 @@ async function isEmptyExport(path: string): Promise<boolean> {
 
 /**
  * Returns the path of the newest backup that is not empty, and the number of empty ones after it.
- * Version 0.3.0 wrote empty backups after good ones.
+ * A folder that an older release has written can have empty backups after good ones.
  */
 async function lastBackupIn(folder: string): Promise<{ readonly path?: string; readonly empty: number }> {
   const paths = exportsIn(await readdir(folder)).map((name) => join(folder, name))

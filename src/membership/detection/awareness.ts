@@ -7,9 +7,8 @@
  * slow member takes longer before it suspects others.
  *
  * Lifeguard allows a score of up to 7. Even a short isolation drives the score to its limit, and a
- * member would need 18 s of successful probes to recover from 7. In a test with five members that
- * were isolated one after the other, the last ones were detected only after 6 to 8 s. With a limit
- * of 3, recovery takes 5 s.
+ * member would need 18 s of successful probes to recover from 7. Meanwhile, it would be slow to
+ * detect the next failure. With a limit of 3, recovery takes 5 s.
  */
 import { LAG_POINT_MS, MAX_SCORE } from '../options.ts'
 

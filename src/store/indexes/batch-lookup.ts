@@ -3,13 +3,12 @@
  *
  * A lookup reads three things in turn: the slot, its hash bucket, and the entry's record. Each read
  * depends on the previous one. For a single key, the processor waits for memory in each step, which
- * was a third of the time of a SET. Here, each step is done for all keys before the next one, so
+ * is much of the time of a SET. Here, each step is done for all keys before the next one, so
  * that the waits overlap. memcached and Redis 8 use prefetch instructions for this. JavaScript has
  * none, but reading a word has the same effect.
  *
- * The prefetching reads are in loops of their own. When they were in the same loop as the branching
- * code, a SET took 0.85 µs instead of 0.70, and a GET 0.61 instead of 0.44 (without sockets, 16
- * requests at a time, 100,000 keys).
+ * The prefetching reads are in loops of their own, because they are slower in one loop with the
+ * branching code.
  */
 import { MAX_BATCH_CAPACITY, NO_VALUE, type RequestBatch } from '../../model/request-batch.ts'
 import { slotOf } from '../../model/slot.ts'

@@ -206,7 +206,7 @@ function runSeed(seed: number, { print = false, endsEarly = false }: RunOptions)
   leasedFills.stop()
   fillers.stop()
   // All members may agree during a transfer: the target has taken the slots, and the former owner
-  // does not know yet (seed 79).
+  // does not know yet.
   const moving = (): boolean =>
     [...run.instances.values()].some(({ node }) => node.stats().replication.migratingSlots > 0)
   const agreed = (): boolean =>
