@@ -345,7 +345,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'false',
       },
     ],
-    seed: 26,
+    seed: 31,
   },
   'failed-writes-logged': {
     consequence: 'a write that failed on the smaller side evicts confirmed ones',
@@ -800,7 +800,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       { file: 'cache/replica-reads.ts', find: 'this.#writtenMs[slot] as number', replace: 'Number.NEGATIVE_INFINITY' },
     ],
-    seed: 2,
+    seed: 6,
   },
   'search-before-own-write': {
     consequence: 'a search that accepts replicas misses a write of its client',
