@@ -40,10 +40,21 @@ const ALLOWED: Readonly<Record<string, string>> = {
   client: '',
 }
 
+/** The Redis layer. Outside these folders, only `server/` may import it. */
+const REDIS_LAYER: readonly string[] = [
+  'src/commands',
+  'src/scripting',
+  'src/protocols/resp',
+  'src/protocols/http/commands',
+]
+
 const IMPORT = /^(?:import|export|\})(?:[^'\n]* from)? '([^']+)'|\bimport\('([^']+)'\)/gm
 
 /** A part is a file or folder directly in `src/` or `packages/`. */
 const partOf = (path: string): string => normalize(path).split(sep)[1] ?? ''
+
+const isInRedisLayer = (path: string): boolean =>
+  REDIS_LAYER.some((folder) => normalize(path).startsWith(normalize(`${folder}/`)))
 
 /** Returns a message for each import of the file at `path` that the table does not allow. */
 export function forbiddenImports(path: string, source: string): string[] {
@@ -53,7 +64,10 @@ export function forbiddenImports(path: string, source: string): string[] {
   return [...source.matchAll(IMPORT)].flatMap(([, fixed, dynamic]) => {
     const specifier = fixed ?? dynamic ?? ''
     if (specifier.startsWith('node:') || specifier.endsWith('/package.json')) return []
-    const target = specifier.startsWith('.') ? partOf(join(dirname(path), specifier)) : `npm:${specifier}`
+    const file = specifier.startsWith('.') ? join(dirname(path), specifier) : null
+    if (file !== null && isInRedisLayer(file) && !isInRedisLayer(path) && part !== 'server')
+      return [`${path}: only server may import the Redis layer (${file}), see scripts/imports.ts`]
+    const target = file === null ? `npm:${specifier}` : partOf(file)
     const isAllowed = [part, ...allowed].some((name) => target === name || target.startsWith(`${name}/`))
     return isAllowed ? [] : [`${path}: ${part} may not import ${target}, see scripts/imports.ts`]
   })

@@ -6,8 +6,8 @@ import { REDIS_SETTINGS } from '../../src/config/redis-settings.ts'
 import { describe } from '../../src/config/value-type.ts'
 import { EACH_COMMAND } from '../../src/connections/client-login.ts'
 import { ERRORS, type ErrorCode, type ErrorRow, publicCode } from '../../src/model/errors.ts'
-import { routeTable } from '../../src/protocols/http/index.ts'
 import { COMMANDS } from '../../src/protocols/resp/index.ts'
+import { ALL_ROUTES } from '../all-routes.ts'
 import { alerts } from './alerts.ts'
 import { code, table } from './markdown.ts'
 import { describedMetrics } from './metrics.ts'
@@ -154,7 +154,7 @@ function commandRows({ name, syntax, summary, action }: CommandRow): string[][] 
 }
 
 function routes(): string {
-  const rows = routeTable().flatMap(({ path, methods }) =>
+  const rows = ALL_ROUTES.flatMap(({ path, methods }) =>
     [...methods.values()].map((route) => {
       const responses = route.responses.map(({ status, description }) => `${status}: ${description}`).join(' ')
       const parameters = route.parameters.map(({ name }) => code(name)).join(', ')

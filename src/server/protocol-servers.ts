@@ -17,6 +17,7 @@ import type { Metrics } from '../observability/index.ts'
 import type { RequestLog } from '../observability/request-log.ts'
 import type { AskTop } from '../observability/top/top-report.ts'
 import { GrpcServer, type GrpcServerOptions } from '../protocols/grpc/index.ts'
+import { commandRoutes } from '../protocols/http/commands/command-routes.ts'
 import { HttpServer, type HttpServerOptions } from '../protocols/http/index.ts'
 import {
   type InfoSection,
@@ -161,7 +162,7 @@ export class ProtocolServers {
       ...common,
       idleTimeoutMs: idleTimeoutMs === 0 ? HTTP_IDLE_MS : idleTimeoutMs,
       connectionAgeMs: () => randomAgeMs(random),
-      commands: this.#resp.commands,
+      commandRoutes: commandRoutes(this.#resp.commands),
       version,
       ready,
       overview,

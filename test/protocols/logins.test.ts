@@ -17,9 +17,10 @@ import {
 import { loadSync } from '@grpc/proto-loader'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { ALL_ROUTES } from '../../scripts/all-routes.ts'
 import type { AccessControl } from '../../src/access/index.ts'
 import { parseUsers } from '../../src/access/index.ts'
-import { type HttpServer, routeTable } from '../../src/protocols/http/index.ts'
+import type { HttpServer } from '../../src/protocols/http/index.ts'
 import { accessWith, INDEX } from '../support/access.ts'
 import { FakeCache } from '../support/fake-cache.ts'
 import { PATIENCE_MS } from '../support/until.ts'
@@ -73,7 +74,7 @@ function basic(login: string): string {
 test('every route needs a login, except probes and documentation', () =>
   withHttp(async ({ port }) => {
     const open: string[] = []
-    for (const { path, methods } of routeTable()) {
+    for (const { path, methods } of ALL_ROUTES) {
       for (const method of methods.keys()) {
         const address = path.replace('{key}', 'k').replace('{address}', 'a:1').replace('{file}', 'start.js')
         const response = await fetch(`http://127.0.0.1:${port}${address}`, { method })

@@ -5,9 +5,9 @@ import { text } from 'node:stream/consumers'
 import { setImmediate } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { ALL_ROUTES } from '../../scripts/all-routes.ts'
 import { HALF_CLOSE_MS } from '../../src/cache/options.ts'
 import type { MemoryClient } from '../../src/connections/client-memory.ts'
-import { routeTable } from '../../src/protocols/http/routes/route-table.ts'
 import { KEY_BYTES } from '../../src/requests/work-limit.ts'
 import { accessWith } from '../support/access.ts'
 import { clientMemory, NO_FLOW, withTimersOf } from '../support/client-memory.ts'
@@ -183,7 +183,7 @@ test('small requests pass large ones that wait', async () => {
 
 test('every route that declares work has been tried here', () => {
   const tried = [...requestsFor(2), ...FAN_OUTS].map(([, line]) => line.split('?')[0])
-  const routes = routeTable().flatMap(({ methods }) => [...methods.values()].filter(({ work }) => work !== 'constant'))
+  const routes = ALL_ROUTES.flatMap(({ methods }) => [...methods.values()].filter(({ work }) => work !== 'constant'))
   assert.equal(
     routes.map(({ method, path }) => `${method} ${path}`).filter((line) => !tried.includes(line)),
     [],

@@ -31,4 +31,19 @@ test('a package outside the row, and a folder without a row, are reported', () =
   assert.match(forbiddenImports('src/utils/a.ts', '').join(), 'utils has no row')
 })
 
+test('only the server and the Redis layer itself import the Redis layer', () => {
+  const check = (path: string, target: string) =>
+    forbiddenImports(`src/${path}`, `import type { A } from '${target}'`).join()
+  assert.is(check('server/users.ts', '../protocols/resp/index.ts'), '')
+  assert.is(check('protocols/http/commands/command-client.ts', '../../../commands/arguments.ts'), '')
+  for (const [path, target] of [
+    ['protocols/http/routes/route.ts', '../../../commands/command-context.ts'],
+    ['protocols/http/routes/route-table.ts', '../commands/command-routes.ts'],
+    ['protocols/http/commands.ts', './commands/command-routes.ts'],
+    ['protocols/text/text-server.ts', '../resp/index.ts'],
+    ['protocols/grpc/method.ts', '../../scripting/index.ts'],
+  ] as const)
+    assert.match(check(path, target), 'only server may import the Redis layer', path)
+})
+
 test.run()

@@ -22,7 +22,7 @@ import { RouteTable } from './routes/route-table.ts'
 export interface HttpServerOptions {
   readonly access: AccessControl
   readonly cache: Cache
-  readonly commands: RouteParts['commands']
+  readonly commandRoutes: RouteParts['commandRoutes']
   readonly clock: Clock
   readonly logger: Logger
   /**

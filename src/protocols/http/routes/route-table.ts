@@ -3,7 +3,6 @@
 import type { ServedRoute } from '../exchange.ts'
 import { batchRoutes } from './batch-routes.ts'
 import { clusterRoutes } from './cluster-routes.ts'
-import { commandRoutes } from './command-routes.ts'
 import { consoleRoutes } from './console-routes.ts'
 import { docsRoutes } from './docs-routes.ts'
 import { INVALIDATION_ROUTES } from './invalidation-routes.ts'
@@ -51,7 +50,7 @@ export class RouteTable {
       ...INVALIDATION_ROUTES,
       ...keysRoutes(parts),
       ...watchRoutes(parts),
-      ...commandRoutes(parts),
+      ...parts.commandRoutes,
       ...probeRoutes(parts),
       ...clusterRoutes(parts),
       ...consoleRoutes(parts),
@@ -72,9 +71,9 @@ export class RouteTable {
  * Returns all routes, to generate documentation. The routes are built without a real cache, so
  * their handlers must not be called.
  */
-export function routeTable(): readonly RoutePath[] {
+export function routeTable(commandRoutes: readonly Route[]): readonly RoutePath[] {
   const cache = { limits: { maxKeyBytes: 1024, maxValueBytes: 2 ** 20 } }
-  return new RouteTable({ cache } as RouteParts, '').paths
+  return new RouteTable({ cache, commandRoutes } as RouteParts, '').paths
 }
 
 /**

@@ -7,7 +7,6 @@
  */
 
 import type { Cache } from '../../../cache/cache.ts'
-import type { CommandContext } from '../../../commands/command-context.ts'
 import type { Permission } from '../../../connections/client-login.ts'
 import type { ErrorCode } from '../../../model/errors.ts'
 import type { KeyWatches } from '../../../requests/key-watches.ts'
@@ -90,8 +89,8 @@ export interface RouteParts {
    * checks the permissions of the user.
    */
   readonly cache: Pick<Cache, 'limits' | 'topology' | 'nowMs'>
-  /** The objects that the routes for Redis commands need to execute them. */
-  readonly commands: CommandContext
+  /** The routes for Redis commands. They are passed in, so HTTP does not import the Redis layer. */
+  readonly commandRoutes: readonly Route[]
   readonly leases: Pick<LeaseReads, 'read'>
   readonly watches: Pick<KeyWatches, 'start'>
   readonly ready: () => ReadyState

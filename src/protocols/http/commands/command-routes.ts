@@ -1,25 +1,18 @@
 /**
  * Command routes: Redis commands as JSON arrays, as in the REST API of Upstash
  * (https://upstash.com/docs/redis/features/restapi). Its form with the command in the path is left
- * out, because it collides with `/get/{key}`. `../commands/` executes the commands.
+ * out, because it collides with `/get/{key}`. `CommandClient` executes the commands.
  */
 
+import type { CommandContext } from '../../../commands/command-context.ts'
 import { EACH_COMMAND } from '../../../connections/client-login.ts'
 import { CacheError } from '../../../model/errors.ts'
-import { CommandClient } from '../commands/command-client.ts'
-import type { RequestKind } from '../commands/command-response.ts'
 import type { Exchange } from '../exchange.ts'
 import { JSON_FORM } from '../request/media-type.ts'
 import { ACK, DATABASE, MAX_STALE, type Parameter, type Schema } from '../request/parameter.ts'
-import {
-  BODY_ERRORS,
-  COMMAND,
-  REPLY,
-  type Route,
-  type RouteBody,
-  type RouteParts,
-  type RouteResponse,
-} from './route.ts'
+import { BODY_ERRORS, COMMAND, REPLY, type Route, type RouteBody, type RouteResponse } from '../routes/route.ts'
+import { CommandClient } from './command-client.ts'
+import type { RequestKind } from './command-response.ts'
 
 const ENCODING: Parameter<true> = {
   name: 'Upstash-Encoding',
@@ -42,7 +35,7 @@ const REPLIES = responseOf('One result or error for each command.', { type: 'arr
   { result: 2 },
 ])
 
-export function commandRoutes({ commands }: RouteParts): Route[] {
+export function commandRoutes(commands: CommandContext): Route[] {
   const clients = new WeakMap<Exchange, CommandClient>()
   const handlerOf =
     (kind: RequestKind): Route['handle'] =>
