@@ -16,8 +16,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: jackdaw-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: jackdaw-0.8.0
 spec:
   maxUnavailable: 1
   # Pods that are not ready can always be evicted, so that they do not block a drain.
@@ -36,8 +36,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: jackdaw-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: jackdaw-0.8.0
 # The StatefulSet mounts the token itself. Other pods with this account do not get one by default.
 automountServiceAccountToken: false
 ---
@@ -50,8 +50,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: jackdaw-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: jackdaw-0.8.0
 rules:
   # The first pod creates the secrets, so that no later apply can change them. It must know what the
   # earlier pods of a rolling update require.
@@ -82,8 +82,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: jackdaw-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: jackdaw-0.8.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -104,8 +104,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: jackdaw-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: jackdaw-0.8.0
   annotations:
     traefik.ingress.kubernetes.io/service.serversscheme: h2c
 spec:
@@ -131,8 +131,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: jackdaw-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: jackdaw-0.8.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -166,8 +166,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: jackdaw-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: jackdaw-0.8.0
 spec:
   type: ClusterIP
   selector:
@@ -199,8 +199,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: jackdaw-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: jackdaw-0.8.0
   annotations:
     jackdaw/unsharded-databases: none
 spec:
@@ -410,8 +410,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.7.0
-    helm.sh/chart: jackdaw-0.7.0
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: jackdaw-0.8.0
 spec:
   rules:
     - http:
