@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { serverErrorOf } from '../../packages/client/src/errors.ts'
-import { CacheError, ERRORS, type ErrorCode, failureOf, publicCode } from '../../src/model/errors.ts'
+import { CacheError, ERRORS, type ErrorCode, failureOf, publicCode, SERVER_FAULTS } from '../../src/model/errors.ts'
 import { OVERLOADED } from '../../src/requests/work-limit.ts'
 
 const test = suite('errors')
@@ -41,6 +41,17 @@ test('errors that allow a retry have matching codes in all protocols', () => {
   for (const code of ['TRY_AGAIN', 'BUSY'] as const) {
     const { http, resp, grpc } = ERRORS[code]
     assert.equal({ http, resp, grpc }, { http: 503, resp: 'TRYAGAIN', grpc: 14 }, code)
+  }
+})
+
+test('only an error that invites a retry has 503, TRYAGAIN or UNAVAILABLE, and it has changed nothing', () => {
+  for (const code of CODES) {
+    const { invitesRetry, http, resp, grpc, touched } = ERRORS[code]
+    assert.is(http === 503, invitesRetry, code)
+    if (resp === 'TRYAGAIN' || grpc === 14) assert.ok(invitesRetry, code)
+    if (invitesRetry) assert.is(touched, 'no', code)
+    // The error of a script is known only by its RESP code, and `ERR` has many meanings.
+    if (resp !== 'ERR') assert.is(SERVER_FAULTS.get(resp)?.invitesRetry ?? false, invitesRetry, code)
   }
 })
 
