@@ -22,6 +22,7 @@ import type {
   Cluster,
   Execute,
   FlushResult,
+  InvalidationResult,
   KeyGroup,
   Limits,
   Scan,
@@ -260,7 +261,7 @@ export class Database implements Cache {
     this.#commands.flush(DATABASES, done)
   }
 
-  invalidate(group: KeyGroup, done: Done<FlushResult>): void {
+  invalidate(group: KeyGroup, done: Done<InvalidationResult>): void {
     const refusal = this.#check.refusalOfGroup(group)
     if (refusal !== null) done(refusal, null)
     else if ('tags' in group) this.#commands.invalidateTags(this.#hashes(group.tags), done)

@@ -85,10 +85,9 @@ for (let seed = 1; seed <= 2; seed++) {
     }
     // The member is declared dead with odd seeds only.
     run.clock.advance(seed % 2 === 0 ? 500 : 15_000)
-    const { unreached } = flush(run, others[0] as Instance)
+    const { unreached, mayBeUndone } = flush(run, others[0] as Instance)
     assert.equal(unreached, [alone.name])
-    assert.is(others[0]?.node.cache.cluster.mayUndoFlush(unreached), seed % 2 === 0, 'only until the failover')
-    assert.ok(alone.node.cache.cluster.mayUndoFlush(others.map(({ name }) => name)), 'always for the minority')
+    assert.is(mayBeUndone, seed % 2 === 0, 'only until the failover')
     run.clock.advance(5000)
     run.network.joinAll()
     run.untilAgreed(90_000)
@@ -97,6 +96,21 @@ for (let seed = 1; seed <= 2; seed++) {
     assert.equal(read(run, 'after'), everywhere(run, KEYS))
   })
 }
+
+test('a flush in the minority may be undone, before and after the failover', () => {
+  const run = cluster({ nodes: 3, seed: 1, replicas: 1 })
+  run.startAll()
+  run.untilReady()
+  const [alone, ...others] = [...run.instances.values()] as [Instance, ...Instance[]]
+  for (const other of others) {
+    run.network.cut(alone.host, other.host)
+    run.network.cut(other.host, alone.host)
+  }
+  for (const waitMs of [500, 15_000]) {
+    run.clock.advance(waitMs)
+    assert.ok(flush(run, alone).mayBeUndone, `after ${waitMs} ms`)
+  }
+})
 
 test('a flush lists an unreachable member for as long as it is cut off, but not one that was scaled down', () => {
   const run = cluster({ nodes: 4, seed: 7, replicas: 1 })

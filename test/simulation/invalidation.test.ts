@@ -5,7 +5,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { FlushResult, KeyGroup } from '../../src/cache/cache.ts'
+import type { InvalidationResult, KeyGroup } from '../../src/cache/cache.ts'
 import { Op } from '../../src/cache/operation.ts'
 import { tagList } from '../../src/model/tags.ts'
 import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
@@ -55,14 +55,14 @@ function read(run: Cluster, prefix: string): string[] {
   return [...found]
 }
 
-function invalidate(run: Cluster, instance: Instance, group: KeyGroup): FlushResult {
-  let result: FlushResult | null = null
+function invalidate(run: Cluster, instance: Instance, group: KeyGroup): InvalidationResult {
+  let result: InvalidationResult | null = null
   instance.node.cache.invalidate(group, (error, answer) => {
     assert.is(error, null)
     result = answer
   })
   run.runUntil(() => result !== null, 5000, 'the invalidation to be answered')
-  return result as unknown as FlushResult
+  return result as unknown as InvalidationResult
 }
 
 function count(run: Cluster, instance: Instance, group: KeyGroup): number {

@@ -67,7 +67,6 @@ export class FakeCache implements Cache {
     cachedNowMs: 0,
     ask: (_members, _call, _question, done) => done(null, []),
     answer: () => {},
-    mayUndoFlush: (unreached) => unreached.length > 0,
     sizes: (done) => done(null, []),
     sizesHere: () => [],
     publish: () => assert.fail('messages are not faked'),
@@ -207,11 +206,11 @@ export class FakeCache implements Cache {
         return
       }
       this.held.clear()
-      done(null, { unreached: this.unreached })
+      done(null, { unreached: this.unreached, mayBeUndone: this.unreached.length > 0 })
     })
   }
 
-  invalidate(group: KeyGroup, done: Parameters<Cache['flush']>[0]): void {
+  invalidate(group: KeyGroup, done: Parameters<Cache['invalidate']>[1]): void {
     this.#answer(() => {
       if (this.failure !== null) {
         done(this.failure, null)

@@ -14,13 +14,14 @@ import { DATABASES } from '../../model/stored-key.ts'
 import { hashTags, MAX_TAGS, type TagRule } from '../../model/tags.ts'
 import { compareStamps, laterStamp, MAX_COUNTER, type Stamp } from '../../model/version.ts'
 import { isBallot } from '../../placement/index.ts'
-import type { Cluster, DatabaseSize, FlushResult, Subscriber } from '../cache.ts'
+import type { Cluster, DatabaseSize, FlushResult, InvalidationResult, Subscriber } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { DiskWait, notOnDisk } from '../execute/disk-wait.ts'
 import { writesRefused } from '../execute/operation-check.ts'
 import type { WriteGate } from '../execute/write-gate.ts'
 import { FLUSH_MARGIN_MS } from '../operation.ts'
 import { ASK_MS, CONFIRM_SHARE, COUNT_STEPS, FAN_OUT_RETRY_MS, PUBLISH_RETRY_MS } from '../options.ts'
+import type { SlotOwnership } from '../ownership.ts'
 import {
   CLOCK,
   type Clocks,
@@ -156,28 +157,16 @@ export class ClusterCommands implements Cluster {
 
   /** Flushes one database, or all databases if `database` equals `DATABASES`. See `Cache.flush`. */
   flush(database: number, done: Done<FlushResult>): void {
-    this.#askClocks(null, done, (clocks, unreached) => {
+    const { ownership } = this.#context
+    const told = mapDone(done, ({ unreached }: InvalidationResult) => ({
+      unreached,
+      mayBeUndone: mayUndoFlush(ownership, unreached),
+    }))
+    this.#askClocks(null, told, (clocks, unreached) => {
       const stamp = withMargin(clocks)
       this.#flushHere(stamp, database)
-      this.#tellOthers(FLUSH, { stamp, database }, unreached, done)
+      this.#tellOthers(FLUSH, { stamp, database }, unreached, told)
     })
-  }
-
-  /**
-   * An unreached member learns of the flush as soon as it connects to a member that has it. So its
-   * keys matter only while a slot has not failed over, or if the unreached members could take over
-   * without the flush: they are a majority of all members, or half of the live ones.
-   */
-  mayUndoFlush(unreached: readonly string[]): boolean {
-    if (unreached.length === 0) return false
-    const unreachedLive = this.others.filter((name) => unreached.includes(name)).length
-    const reached = 1 + this.others.length - unreachedLive
-    if (unreached.length > reached || unreachedLive >= reached) return true
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const term = this.#context.ownership.term(slot)
-      if (term === null || isBallot(term) || unreached.includes(term.name)) return true
-    }
-    return false
   }
 
   /**
@@ -197,7 +186,7 @@ export class ClusterCommands implements Cluster {
    * Invalidates the keys that begin with `prefix`, which includes the database prefix. See
    * `Cache.invalidate`.
    */
-  invalidate(prefix: Buffer, done: Done<FlushResult>): void {
+  invalidate(prefix: Buffer, done: Done<InvalidationResult>): void {
     if (this.#context.store.rules.isFull) {
       done(new CacheError('TRY_AGAIN', 'too many different prefixes were invalidated in the last seconds'), null)
       return
@@ -218,7 +207,7 @@ export class ClusterCommands implements Cluster {
   }
 
   /** Invalidates the tags with these hashes. See `Cache.invalidate`. */
-  invalidateTags(hashes: readonly number[], done: Done<FlushResult>): void {
+  invalidateTags(hashes: readonly number[], done: Done<InvalidationResult>): void {
     const { hybrid, store } = this.#context
     if (store.tagRules.isFull) {
       done(new CacheError('TRY_AGAIN', 'too many different tags were invalidated in the last seconds'), null)
@@ -263,7 +252,7 @@ export class ClusterCommands implements Cluster {
    */
   #askClocks(
     prefix: Buffer | null,
-    done: Done<FlushResult>,
+    done: Done<InvalidationResult>,
     next: (clocks: Clocks, unreached: readonly string[]) => void,
     untilMs: number = this.#context.clock.now() + this.#context.forwardTimeoutMs,
   ): void {
@@ -325,7 +314,7 @@ export class ClusterCommands implements Cluster {
     call: Call<Request, void>,
     request: Request,
     unreached: readonly string[],
-    done: Done<FlushResult>,
+    done: Done<InvalidationResult>,
   ): void {
     const names = this.#context.ownership.otherMembers()
     this.#calls.callAll(names, call, request, ASK_MS, (told) => {
@@ -555,6 +544,29 @@ function partlyPublished(receivers: number, untold: number): CacheError {
     'PARTLY_PUBLISHED',
     `delivered to ${receivers} subscribers; ${who} did not respond and may have more`,
   )
+}
+
+/**
+ * Whether flushed keys can return from the members that the flush did not reach. O(slots).
+ *
+ * An unreached member learns of the flush as soon as it connects to a member that has it. So its
+ * keys matter only while a slot has not failed over, or if the unreached members could take over
+ * without the flush: they are a majority of all members, or half of the live ones.
+ */
+export function mayUndoFlush(
+  ownership: Pick<SlotOwnership, 'otherMembers' | 'term'>,
+  unreached: readonly string[],
+): boolean {
+  if (unreached.length === 0) return false
+  const others = ownership.otherMembers()
+  const unreachedLive = others.filter((name) => unreached.includes(name)).length
+  const reached = 1 + others.length - unreachedLive
+  if (unreached.length > reached || unreachedLive >= reached) return true
+  for (let slot = 0; slot < SLOT_COUNT; slot++) {
+    const term = ownership.term(slot)
+    if (term === null || isBallot(term) || unreached.includes(term.name)) return true
+  }
+  return false
 }
 
 function laterClocks(one: Clocks, other: Clocks): Clocks {

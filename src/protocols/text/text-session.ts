@@ -469,7 +469,7 @@ export class TextSession implements FlowConnection, Requester {
     this.#commandInProgress = true
     this.#cache.flush((error, result) => {
       if (error !== null) this.#fail(error)
-      else if (!this.#context.cache.cluster.mayUndoFlush(result.unreached)) this.#out.raw(OK)
+      else if (!result.mayBeUndone) this.#out.raw(OK)
       else
         this.#error(
           `Flushed, but these members did not respond, so their keys may come back: ${result.unreached.join(', ')}`,

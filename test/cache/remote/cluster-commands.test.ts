@@ -6,8 +6,9 @@ import { term } from '../../support/terms.ts'
 import '../../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { FlushResult } from '../../../src/cache/cache.ts'
+import type { FlushResult, InvalidationResult } from '../../../src/cache/cache.ts'
 import { CLOCK } from '../../../src/cache/remote/call-table.ts'
+import { mayUndoFlush } from '../../../src/cache/remote/cluster-commands.ts'
 import { MemberCalls } from '../../../src/cache/remote/member-calls.ts'
 import { Entry } from '../../../src/model/entry.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
@@ -179,7 +180,7 @@ test('a flush removes all keys on all members, and later writes stay', () => {
   const cluster = new CacheCluster()
   const keys = numbered(300)
   for (const key of keys) write(cluster, key, 'before', 'b')
-  assert.equal(flush(cluster, 'b'), { unreached: [] })
+  assert.equal(flush(cluster, 'b').unreached, [])
   assert.is(cluster.size(), 0)
   for (const name of NAMES) assert.is(cluster.member(name).store.stats().entries, 0)
   for (const key of keys.slice(0, 50)) write(cluster, key, 'after', 'c')
@@ -195,7 +196,7 @@ test('a flush on a single member finishes immediately, and a write at the same t
   cache.flush((_error, result) => {
     answered = result
   })
-  assert.equal(answered, { unreached: [] })
+  assert.equal(answered, { unreached: [], mayBeUndone: false })
   assert.is(ask(cache, getOf('k')).told?.entry, null)
   ask(cache, setOf('k', 'after'))
   assert.is(ask(cache, getOf('k')).told?.entry?.value, 'after')
@@ -221,7 +222,7 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
       let answered = 0
       cluster.cache(names[(i + 1) % names.length] as string).flush((_error, result) => {
         answered++
-        assert.equal(result, { unreached: [] })
+        assert.equal(result, { unreached: [], mayBeUndone: false })
       })
       cluster.clock.advance(names.length === 1 ? 0 : 4)
       assert.is(answered, 1)
@@ -312,10 +313,10 @@ for (const failure of ['unreachable', 'busy', 'lost', 'refused'] as const) {
     const keys = numbered(90)
     cluster.put(keys)
     cluster.network.failing.set('b', failure)
-    assert.equal(flush(cluster), { unreached: ['b'] })
+    assert.equal(flush(cluster).unreached, ['b'])
     for (const name of NAMES) assert.is(cluster.member(name).store.stats().entries, name === 'b' ? 90 : 0)
     cluster.network.failing.clear()
-    assert.equal(flush(cluster, 'c'), { unreached: [] })
+    assert.equal(flush(cluster, 'c').unreached, [])
     assert.is(cluster.size(), 0)
   })
 }
@@ -323,7 +324,7 @@ for (const failure of ['unreachable', 'busy', 'lost', 'refused'] as const) {
 test('silent members may undo a flush if one is a primary, or if they are half of the live members', () => {
   const cluster = new CacheCluster()
   const { terms } = cluster.member('a')
-  const mayUndo = (...unreached: string[]): boolean => cluster.cache('a').cluster.mayUndoFlush(unreached)
+  const mayUndo = (...unreached: string[]): boolean => mayUndoFlush(cluster.member('a'), unreached)
   for (const slot of cluster.owners.keys()) terms.set(slot, { name: 'a', generation: 1 } as Term)
   assert.equal([mayUndo('b'), mayUndo('b', 'dead'), mayUndo('b', 'c')], [false, false, true])
   terms.set(7, { name: 'dead', generation: 1 } as Term)
@@ -337,7 +338,7 @@ test('a flush removes entries of a member whose clock is ahead, and its later wr
   cluster.settle()
   cluster.member('b').hybrid.observe({ ms: cluster.member('b').hybrid.physicalMs() + 450, counter: 3 })
   write(cluster, 'k', 'ahead')
-  assert.equal(flush(cluster), { unreached: [] })
+  assert.equal(flush(cluster).unreached, [])
   assert.is(value(cluster, 'k'), undefined)
   for (const by of NAMES) {
     write(cluster, 'k', `after ${by}`, by)
@@ -353,10 +354,10 @@ test('a flush names a member with an unknown clock, because its entries may have
   hybrid.observe({ ms: hybrid.physicalMs() + 450, counter: 3 })
   write(cluster, 'k', 'ahead')
   cluster.network.failing.set(`b ${CLOCK.kind}`, 'lost')
-  assert.equal(flush(cluster), { unreached: ['b'] })
+  assert.equal(flush(cluster).unreached, ['b'])
   assert.is(store.stats().entries, 1, 'its stamp is above the flush watermark')
   cluster.network.failing.clear()
-  assert.equal(flush(cluster), { unreached: [] })
+  assert.equal(flush(cluster).unreached, [])
   assert.is(store.stats().entries, 0)
 })
 
@@ -378,7 +379,7 @@ test('an invalidation that misses a member waits for its margin, so that no vers
   cluster.network.failing.set(`b ${CLOCK.kind}`, 'lost')
   const beganMs = hybrid.stampMs()
   let leadMs = Number.NaN
-  const result = cluster.wait<FlushResult | null>((done) =>
+  const result = cluster.wait<InvalidationResult | null>((done) =>
     cluster.cache('a').invalidate(Buffer.from('k'), (error, result) => {
       leadMs = store.rules.highest.ms - hybrid.stampMs()
       if (error === null) done(null, result)

@@ -1,6 +1,6 @@
 /** INVALIDATE, a command of Jackdaw: deletes all entries with a given tag or key prefix. */
 
-import type { FlushResult, KeyGroup } from '../../../cache/cache.ts'
+import type { InvalidationResult, KeyGroup } from '../../../cache/cache.ts'
 import type { Done } from '../../../model/errors.ts'
 import { takePrefixShare } from '../../../requests/prefix-share.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../reply-error.ts'
@@ -43,7 +43,7 @@ function runInvalidate(call: Call): void {
     later.reply.integer(keys)
     later.finish()
   }
-  const invalidated: Done<FlushResult> = (error, result) => {
+  const invalidated: Done<InvalidationResult> = (error, result) => {
     if (error !== null) {
       finishWithError(later, error)
       return

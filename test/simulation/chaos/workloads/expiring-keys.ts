@@ -8,7 +8,7 @@
  * it.
  */
 
-import type { FlushResult } from '../../../../src/cache/cache.ts'
+import type { InvalidationResult } from '../../../../src/cache/cache.ts'
 import { AckMode, ExpiryMode } from '../../../../src/cache/operation.ts'
 import { tagList } from '../../../../src/model/tags.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
@@ -242,7 +242,13 @@ export class ExpiringKeys {
    * Records a flush or an invalidation. A member that was unreachable or unknown keeps serving old
    * values until it learns of the removal.
    */
-  #removed(prefix: string, beganMs: number, instance: Instance, result: FlushResult | null, tag: string = ''): void {
+  #removed(
+    prefix: string,
+    beganMs: number,
+    instance: Instance,
+    result: InvalidationResult | null,
+    tag: string = '',
+  ): void {
     const knowsAll = instance.node.internals.replication.otherMembers().length + 1 === this.#cluster.instances.size
     const reachedAll = result?.unreached.length === 0 && knowsAll
     this.#removals.push({ prefix, tag, beganMs, answeredMs: this.#cluster.clock.now(), instance, reachedAll })
