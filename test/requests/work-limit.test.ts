@@ -43,6 +43,43 @@ function scene(clock: FakeClock = new FakeClock()) {
   return { clock, limit, limits, log, warnings, ask, fill, holdRounds }
 }
 
+test('a pipeline takes the steps of the example in the header of work-limit.ts', () => {
+  const { clock, limit, log, ask, holdRounds } = scene()
+  const nextRound = holdRounds()
+  const ticket = limit.newTicket()
+  const queues = (): number[] => limit.classes.map(({ waiting }) => waiting.size)
+  const open = (): boolean[] => limit.classes.map(({ isOpen }) => isOpen)
+  let begun = 0
+  const runUpTo = (last: number): void => {
+    for (; begun < last && ticket.admits(1); begun++) ticket.charge(1)
+    if (begun < last) ticket.wait(1, () => runUpTo(last))
+  }
+
+  ticket.received()
+  assert.equal([ticket.admits(1), ticket.begin(1), ++begun], [true, 0, 1], 'step 1')
+
+  runUpTo(256)
+  assert.equal([begun, open()], [256, [true, true, true, true, true, true]], 'step 2')
+
+  runUpTo(1020)
+  ask('MGET', 1000)
+  clock.advance(0)
+  assert.equal([begun, queues(), log], [706, [0, 0, 0, 0, 2, 0], []], 'step 3')
+
+  nextRound()
+  assert.equal([begun, queues(), log], [1006, [0, 0, 0, 0, 1, 0], ['MGET']], 'step 4')
+
+  for (let i = 0; i < 2; i++) ticket.received()
+  assert.equal(queues(), [0, 0, 0, 0, 1, 0], 'step 5, before the third send')
+  ticket.received()
+  assert.equal(queues(), [0, 0, 0, 0, 0, 1], 'step 5, promoted')
+  clock.advance(0)
+  assert.equal([begun, ticket.isDelayed], [1020, false], 'step 5')
+
+  ticket.resetWhenIdle()
+  assert.is(ticket.begin(1), 0, 'step 6')
+})
+
 test('a class begins 450 keys in each round, in the order of arrival, even if they finish at once', () => {
   const { clock, log, ask, holdRounds } = scene()
   const nextRound = holdRounds()
