@@ -115,6 +115,8 @@ export class RoomQueue {
   #stalls = new Map<Account, Stall>()
   /** The bytes of the reserve that each connection has taken. */
   readonly #overtakers = new Map<Account, number>()
+  /** The rooms of unknown size that have overtaken the queue, until they are released. */
+  readonly #unknownOvertakers = new Set<Room>()
   /**
    * True if the client has had a reservation before, and was never found with unread output. Such a
    * client frees its memory quickly, so it may use the whole remaining reserve.
@@ -199,6 +201,7 @@ export class RoomQueue {
   /** Called when a request has released its whole reservation. */
   released(room: Room): void {
     this.#readsFast.getOrInsert(room.account, true)
+    if (this.#unknownOvertakers.delete(room)) this.#chargeAll(room.account)
     const overdraft = this.#overdraft
     if (overdraft?.room !== room) return
     overdraft.room = null
@@ -212,6 +215,7 @@ export class RoomQueue {
     this.reservedBytes -= account.reservedBytes
     account.reservedBytes = 0
     this.#overtakers.delete(account)
+    for (const room of this.#unknownOvertakers) if (room.account === account) this.#unknownOvertakers.delete(room)
     if (this.#overdraft?.account === account) this.#overdraft = null
     this.wake()
   }
@@ -227,15 +231,17 @@ export class RoomQueue {
     if (!isBlocked && bytes < freeBytes) return true
     const mayOvertake =
       bytes !== UNKNOWN_BYTES || (room.bytes === 0 && -freeBytes < this.#memory.limits.totalBytes * EXCESS_SHARE)
-    if (mayOvertake && !room.isBehind && this.#overtake(room.account, bytes)) return true
+    if (mayOvertake && !room.isBehind && this.#overtake(room, bytes)) return true
     if (!mayOverdraw || this.#overdraft !== null || room.isBehind) return false
     if (bytes !== UNKNOWN_BYTES && bytes < freeBytes + this.#memory.outputBytes) return false
     this.#overdraft = { account: room.account, room, unreadBytes: 0 }
     return true
   }
 
-  /** Takes `bytes` from the reserve, if possible. O(connections that use the reserve). */
-  #overtake(account: Account, bytes: number): boolean {
+  /** Takes `bytes` from the reserve, if possible. O(requests that use the reserve). */
+  #overtake(room: Room, bytes: number): boolean {
+    const { account } = room
+    for (const running of this.#unknownOvertakers) this.#chargeAll(running.account)
     let leftBytes = this.#memory.limits.totalBytes * RESERVE_SHARE
     for (const [other, takenBytes] of this.#overtakers) {
       const heldBytes = Math.min(takenBytes, other.reservedBytes + other.responseBytes)
@@ -245,8 +251,14 @@ export class RoomQueue {
     }
     const totalBytes = (this.#overtakers.get(account) ?? 0) + bytes
     if (totalBytes > (this.#readsFast.get(account) ? leftBytes : leftBytes / 2)) return false
-    this.#overtakers.set(account, bytes === UNKNOWN_BYTES ? Number.POSITIVE_INFINITY : totalBytes)
+    if (bytes === UNKNOWN_BYTES) this.#unknownOvertakers.add(room)
+    else this.#overtakers.set(account, totalBytes)
     return true
+  }
+
+  /** Makes the next `#overtake` charge the reserve with all that the connection holds then. */
+  #chargeAll(account: Account): void {
+    this.#overtakers.set(account, Number.POSITIVE_INFINITY)
   }
 
   /**

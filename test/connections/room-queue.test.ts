@@ -94,6 +94,23 @@ test('requests of unknown size pass a full budget, until large responses have ta
   assert.is(events(), 'd')
 })
 
+test('the large result of a script uses up the reserve, even if others overtook while the script ran', () => {
+  for (const earlierBytes of [0, 100]) {
+    const { a, b, c, d, events } = scene()
+    a.ask(10 * MIB, UNKNOWN_BYTES)
+    c.ask(earlierBytes, 100)
+    const script = c.account.newRoom()
+    assert.ok(script.take(UNKNOWN_BYTES))
+    b.ask(100, UNKNOWN_BYTES)
+    c.account.update(0, 2 * MIB, 0, 2 * MIB)
+    script.release()
+    d.ask(MIB / 4)
+    assert.is(events(), 'a, c, b')
+    c.read()
+    assert.is(events(), 'd')
+  }
+})
+
 test('a client that reads fast may take the whole reserve, and a slow one half of it', () => {
   const { a, b, c, d, events } = scene()
   for (const client of [a, b]) client.ask(MIB)
