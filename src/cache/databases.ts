@@ -97,7 +97,7 @@ export class Database implements Cache {
     this.#orderedScan = cache.orderedScan
     this.#cursorScan = cache.cursorScan
     this.database = index
-    this.local = new LocalDatabase(cache.context, cache.commands, index)
+    this.local = new LocalDatabase(cache.context, cache.invalidation, index)
     this.#selected = selected ?? []
     this.#isSelected = selected !== null
   }
@@ -254,18 +254,18 @@ export class Database implements Cache {
   }
 
   flush(done: Done<FlushResult>): void {
-    this.#commands.flush(this.database, done)
+    this.#cache.invalidation.flush(this.database, done)
   }
 
   flushAll(done: Done<FlushResult>): void {
-    this.#commands.flush(DATABASES, done)
+    this.#cache.invalidation.flush(DATABASES, done)
   }
 
   invalidate(group: KeyGroup, done: Done<InvalidationResult>): void {
     const refusal = this.#check.refusalOfGroup(group)
     if (refusal !== null) done(refusal, null)
-    else if ('tags' in group) this.#commands.invalidateTags(this.#hashes(group.tags), done)
-    else this.#commands.invalidate(storedKey(this.database, group), done)
+    else if ('tags' in group) this.#cache.invalidation.invalidateTags(this.#hashes(group.tags), done)
+    else this.#cache.invalidation.invalidate(storedKey(this.database, group), done)
   }
 
   count(group: KeyGroup, done: Done<number>): void {

@@ -8,16 +8,16 @@ import { UNSHARDED_SLOT } from '../model/slot.ts'
 import { clientKey } from '../model/stored-key.ts'
 import type { LocalKeys } from './cache.ts'
 import type { Context } from './context.ts'
-import type { ClusterCommands } from './remote/cluster-commands.ts'
+import type { ClusterInvalidation } from './remote/cluster-invalidation.ts'
 
 export class LocalDatabase implements LocalKeys {
   readonly #context: Context
-  readonly #commands: ClusterCommands
+  readonly #invalidation: ClusterInvalidation
   readonly #index: number
 
-  constructor(context: Context, commands: ClusterCommands, index: number) {
+  constructor(context: Context, invalidation: ClusterInvalidation, index: number) {
     this.#context = context
-    this.#commands = commands
+    this.#invalidation = invalidation
     this.#index = index
   }
 
@@ -46,6 +46,6 @@ export class LocalDatabase implements LocalKeys {
   }
 
   flush(): void {
-    this.#commands.flushAtOnce(this.#index)
+    this.#invalidation.flushAtOnce(this.#index)
   }
 }

@@ -3,6 +3,7 @@
  * disk of its primary. The write is visible before that, and other requests go on.
  */
 import { CacheError } from '../../model/errors.ts'
+import type { ReplyGate } from '../../model/reply-gate.ts'
 import type { Store } from '../../store/index.ts'
 import { Op, type Operation, operationRow } from '../operation.ts'
 
@@ -65,6 +66,14 @@ export class DiskWait {
     }
     this.#store.log?.whenSynced(timeoutMs, (isSynced) => finished(isSynced ? null : notOnDisk()))
     return finished
+  }
+
+  /** Like `join`, but the second event is that `replyGate` lets replies pass. */
+  sync(replyGate: ReplyGate, timeoutMs: number, done: Finished): void {
+    const synced = this.join(timeoutMs, done)
+    // A script cannot wait. Its own reply passes the gate.
+    if (this.#store.unit.isOpen) synced(null)
+    else replyGate.after(() => synced(null))
   }
 }
 

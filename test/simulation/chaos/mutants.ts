@@ -85,8 +85,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'flushed keys return after all processes were killed',
     rewrites: [
       {
-        file: 'cache/remote/cluster-commands.ts',
-        find: 'this.replyGate.after(() => synced(null))',
+        file: 'cache/execute/disk-wait.ts',
+        find: 'replyGate.after(() => synced(null))',
         replace: 'synced(null)',
       },
     ],
@@ -602,12 +602,12 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'an invalidation is answered before the other members have it, and they still serve old values',
     rewrites: [
       {
-        file: 'cache/remote/cluster-commands.ts',
+        file: 'cache/remote/cluster-invalidation.ts',
         find: 'this.#tellOthers(INVALIDATE, rule, unreached, done)',
         replace: 'done(null, { unreached: [...unreached] })',
       },
       // The request for the clocks hides most keys already.
-      { file: 'cache/remote/cluster-commands.ts', find: 'if (asked !== null && ', replace: 'if (false && ' },
+      { file: 'cache/remote/cluster-invalidation.ts', find: 'if (asked !== null && ', replace: 'if (false && ' },
     ],
     seed: 3,
   },
