@@ -14,23 +14,22 @@
  * Each protocol server opens one account for each connection, and reports every change of the
  * connection's memory use to it. The accounts are also the list of clients for `TOP`.
  *
- * If many large requests arrive at once, they are read one at a time. While the buffered input
- * exceeds a quarter of the budget, reading is paused on each connection whose input grows. One
- * connection holds the read permit, and is read until its request is done, so half-read requests
- * cannot deadlock. A client that stalls loses the permit. Small requests with few keys never wait.
+ * While the buffered input exceeds a quarter of the budget, reading is paused on each connection
+ * whose input grows. Large requests are then read one at a time (`read-permit.ts`).
  *
  * A complete request with many keys then waits for `requests/work-limit.ts`.
  */
 
 import assert from 'node:assert/strict'
-import { type Clock, coalesced } from '../lib/clock.ts'
+import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { ClientGroup } from '../observability/top/top-report.ts'
 import { WorkLimit } from '../requests/work-limit.ts'
 import { ConnectionGate } from './connection-gate.ts'
+import { type InputFlow, ReadPermit } from './read-permit.ts'
 import { BufferPool, ReceiveBuffer } from './receive-buffers.ts'
 import { Room, RoomQueue } from './room-queue.ts'
-import { type Ports, SendQueues } from './send-queues.ts'
+import { SendQueues } from './send-queues.ts'
 import { READ_BYTES } from './shared-read-buffer.ts'
 
 /** The interface through which `ClientMemory` measures and closes a connection. */
@@ -58,29 +57,6 @@ export interface MemoryClient {
   measureOutput(): number
 }
 
-/** The interface through which `ClientMemory` slows down the input of a connection. */
-export interface InputFlow {
-  readonly socket: Ports & { readonly bytesRead: number }
-  /** Whether the client is waiting for this member to execute a request. */
-  readonly isExecuting: boolean
-  /** Whether the input is known to be a pipeline, or a request with many keys. */
-  readonly hasManyKeys?: boolean
-  /** Pauses or resumes reading from the connection. */
-  holdInput(isHeld: boolean): void
-}
-
-/** The right of one connection to be read while the others are paused. */
-interface ReadPermit {
-  readonly account: ClientAccount
-  /** The socket's `bytesRead` when it got the permit, and when it last made progress. */
-  readonly startBytes: number
-  progressBytes: number
-  /** The number of checks since that progress. */
-  checks: number
-  /** The number of checks since the connection got the permit. */
-  age: number
-}
-
 export interface ClientMemoryLimits {
   /** The memory limit of a single connection. */
   readonly connectionBytes: number
@@ -104,14 +80,6 @@ const PAUSE_SHARE = 1 / 4
 const WAITING_SHARE = 1 / 2
 /** The fraction of the budget for one read from each connection. */
 const READ_SHARE = 1 / 8
-/** A request with few keys is never paused while it takes at most this fraction of the budget. */
-const SMALL_INPUT_SHARE = 1 / 2048
-/**
- * A connection loses the read permit if it sends less than `progressBytes` within `stalledChecks`
- * checks, or after `maxChecks` in any case. Fewer checks: one lost packet costs a connection the
- * permit, and half-read requests pile up. More: a client that hangs delays the others for longer.
- */
-const PERMIT = { checkMs: 100, progressBytes: 64 * 1024, stalledChecks: 4, maxChecks: 100 } as const
 /** The limit for one response is never below this size, so that a whole collection always fits. */
 const LARGEST_RESPONSE_BYTES = 64 * 1024 * 1024
 const MAX_NAME_CHARS = 100
@@ -129,10 +97,7 @@ export class ClientMemory {
    * it.
    */
   readonly #holding = new Set<ClientAccount>()
-  /** The paused connections, in the order in which they were paused. */
-  readonly #paused = new Set<ClientAccount>()
-  #permit: ReadPermit | null = null
-  readonly #checkLater: () => void
+  readonly #permit: ReadPermit
   inputBytes = 0
   outputBytes = 0
   #stateBytes = 0
@@ -163,7 +128,7 @@ export class ClientMemory {
     this.gate = new ConnectionGate(limits.socketBytes ?? Number.POSITIVE_INFINITY, clock, logger)
     const { totalBytes, executionBytes = totalBytes, hasCaughtUp = () => true } = limits
     this.work = new WorkLimit({ executionBytes, waitingBytes: totalBytes * WAITING_SHARE, hasCaughtUp }, clock, logger)
-    this.#checkLater = coalesced(clock, PERMIT.checkMs, () => this.#checkPermit())
+    this.#permit = new ReadPermit(limits, clock)
   }
 
   /** The size limit for one response, in bytes. */
@@ -228,7 +193,10 @@ export class ClientMemory {
     if (account.bytes === 0) this.#holding.delete(account)
     else this.#holding.add(account)
     if (responseDelta !== 0) this.#responsesChanged(account, responseDelta)
-    if (inputDelta < 0 && this.#permit !== null) this.#inputReleased(account, this.#permit)
+    if (inputDelta < 0 && this.#permit.holder !== null) {
+      this.#permit.inputReleased(account)
+      this.#permit.resumeWithin(this.#freeInputBytes)
+    }
     // Recheck the requests that wait for response memory, even if memory use has grown. One
     // response at a time may exceed the clients' budget if it could not fit otherwise. After the
     // growth, a waiting response may qualify for that exception.
@@ -239,7 +207,7 @@ export class ClientMemory {
       this.evict(account, `this connection uses more than ${connectionBytes} bytes`)
     while (this.usedBytes - this.#grantedBytes > totalBytes)
       this.evict(this.#largest(), `all clients use more than ${totalBytes} bytes, and this connection uses most`)
-    if (inputDelta > 0 && this.#freeInputBytes < 0) this.#pause(account)
+    if (inputDelta > 0 && this.#freeInputBytes < 0) this.#permit.pause(account)
   }
 
   /**
@@ -261,69 +229,8 @@ export class ClientMemory {
    */
   get #freeInputBytes(): number {
     const { waitingBytes } = this.work
-    const inputBytes = this.inputBytes - waitingBytes - (this.#permit?.account.inputBytes ?? 0)
+    const inputBytes = this.inputBytes - waitingBytes - (this.#permit.holder?.inputBytes ?? 0)
     return (this.limits.totalBytes - waitingBytes - this.#stateBytes) * PAUSE_SHARE - inputBytes
-  }
-
-  #hasSmallInput({ inputBytes, flow }: ClientAccount): boolean {
-    return inputBytes <= (flow.hasManyKeys ? 0 : this.limits.totalBytes * SMALL_INPUT_SHARE)
-  }
-
-  #pause(account: ClientAccount): void {
-    if (this.#hasSmallInput(account) || account === this.#permit?.account || this.#paused.has(account)) return
-    this.#paused.add(account)
-    account.flow.holdInput(true)
-    if (this.#permit === null) this.#passPermit()
-  }
-
-  #resume(account: ClientAccount): void {
-    if (this.#paused.delete(account)) account.flow.holdInput(false)
-  }
-
-  #inputReleased(account: ClientAccount, permit: ReadPermit): void {
-    if (this.#hasSmallInput(account)) this.#resume(account)
-    if (account === permit.account && this.#isServed(permit)) this.#passPermit()
-    let freeBytes = this.#freeInputBytes
-    for (const paused of this.#paused) {
-      if (freeBytes < 0) break
-      this.#resume(paused)
-      freeBytes -= READ_BYTES
-    }
-  }
-
-  /**
-   * Whether the connection has completed a request since it got the permit. The input of a pipeline
-   * may never be empty, but it holds much less than the client has sent.
-   */
-  #isServed({ account, startBytes }: ReadPermit): boolean {
-    return this.#hasSmallInput(account) || account.flow.socket.bytesRead - startBytes > 2 * account.inputBytes
-  }
-
-  #passPermit(): void {
-    const [account] = this.#paused
-    this.#permit = null
-    if (account === undefined) return
-    const { bytesRead } = account.flow.socket
-    this.#permit = { account, startBytes: bytesRead, progressBytes: bytesRead, checks: 0, age: 0 }
-    this.#resume(account)
-    this.#checkLater()
-  }
-
-  /**
-   * Counts checks instead of time, so that a pause of this process does not cost a connection its
-   * permit.
-   */
-  #checkPermit(): void {
-    const permit = this.#permit
-    if (permit === null) return
-    const { socket, isExecuting } = permit.account.flow
-    if (socket.bytesRead - permit.progressBytes >= PERMIT.progressBytes) {
-      permit.progressBytes = socket.bytesRead
-      permit.checks = 0
-    } else permit.checks++
-    const isStalled = !isExecuting && permit.checks >= PERMIT.stalledChecks
-    if (this.#isServed(permit) || isStalled || ++permit.age >= PERMIT.maxChecks) this.#passPermit()
-    else this.#checkLater()
   }
 
   evict(account: ClientAccount, reason: string): void {
@@ -349,7 +256,7 @@ export class ClientMemory {
     const sparedBytes = this.limits.totalBytes * PAUSE_SHARE
     for (const account of this.#holding) {
       const bytes = account.ungrantedBytes
-      if (bytes <= largestBytes || (account === this.#permit?.account && bytes <= sparedBytes)) continue
+      if (bytes <= largestBytes || (account === this.#permit.holder && bytes <= sparedBytes)) continue
       largest = account
       largestBytes = bytes
     }

@@ -1,6 +1,7 @@
 /** Client memory for tests of servers. Default: 64 MiB for each connection and in total. */
 
-import { ClientMemory, type ClientMemoryLimits, type InputFlow } from '../../src/connections/client-memory.ts'
+import { ClientMemory, type ClientMemoryLimits } from '../../src/connections/client-memory.ts'
+import type { InputFlow } from '../../src/connections/read-permit.ts'
 import { type Clock, SystemClock } from '../../src/lib/clock.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 

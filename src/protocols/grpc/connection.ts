@@ -10,7 +10,8 @@
  */
 import type { Socket } from 'node:net'
 import { ClientLogin, type ClientLoginParts } from '../../connections/client-login.ts'
-import type { ClientAccount, ClientMemory, InputFlow, MemoryClient } from '../../connections/client-memory.ts'
+import type { ClientAccount, ClientMemory, MemoryClient } from '../../connections/client-memory.ts'
+import type { InputFlow } from '../../connections/read-permit.ts'
 import type { Room } from '../../connections/room-queue.ts'
 import { sentBytes } from '../../connections/shared-read-buffer.ts'
 import { resetOnClose } from '../../connections/socket-buffers.ts'
