@@ -3,7 +3,7 @@ import { NO_BYTES } from '../../lib/bytes.ts'
 import { Entry, NEVER } from '../../model/entry.ts'
 import { EntryHandle } from '../../model/entry-handle.ts'
 import type { Version } from '../../model/version.ts'
-import { Condition, Flag, type Operation } from '../operation.ts'
+import { Condition, ExpiryMode, Flag, type Operation } from '../operation.ts'
 
 /** The result of looking up a key. The object is reused, and valid until the store changes. */
 export class KeyState {
@@ -90,6 +90,14 @@ export function conditionHolds(
     default:
       return false
   }
+}
+
+/** The expiry after the operation, in ms since 1970. */
+export function expiryOf({ expiry, expiryMs }: Operation, state: KeyState): number {
+  if (expiry === ExpiryMode.None) return NEVER
+  if (expiry === ExpiryMode.Keep) return state.expiresAtMs
+  // The result is at least 1, because 0 stands for "never expires".
+  return Math.max(1, Math.ceil(expiry === ExpiryMode.In ? state.nowMs + expiryMs : expiryMs))
 }
 
 function lastingUntil(expiresAtMs: number): number {

@@ -641,7 +641,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'false',
       },
       {
-        file: 'cache/execute/operation-runner.ts',
+        file: 'cache/execute/key-writer.ts',
         find: 'stampAt(token.ms, entry, token, replaced)',
         replace: 'stampAt(token.ms, entry, this.#store.rules.highest, replaced)',
       },
