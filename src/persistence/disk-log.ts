@@ -18,14 +18,11 @@
  * restart knows that values may be outdated. With `always`, a primary needs no marker, because it
  * acknowledges no write after a gap.
  *
- * A store avoids gaps. Its primary asks `admission` before each write, and so waits for a slow disk
- * (`backlog.ts`) and stops shortly before the volume is full. If a write to the file fails all the
- * same, the log is stuck: it keeps the changes, and repeats the write every second. A marker exists
- * meanwhile, in case the process ends. A failed sync is still a gap, because the kernel may have
- * dropped the pages. So is an overflow on a replica, whose stream never waits for the disk.
- *
- * Only a snapshot frees space, so the log of a store never takes the space of one in progress. The
- * primary counts that space as used, and a replica accepts a gap instead.
+ * A store avoids gaps. Its primary waits for a slow disk, and stops shortly before the volume is
+ * full (`disk-admission.ts`). If a write to the file fails all the same, the log is stuck: it keeps
+ * the changes, and repeats the write every second. A marker exists meanwhile, in case the process
+ * ends. A failed sync is still a gap, because the kernel may have dropped the pages. So is an
+ * overflow on a replica, whose stream never waits for the disk.
  */
 
 import { AssertionError } from 'node:assert'
@@ -43,6 +40,7 @@ import type { StoreLog, VolumeStats } from '../model/store-log.ts'
 import type { TagRule } from '../model/tags.ts'
 import { Backlog } from './backlog.ts'
 import { type DiskDone, type DiskFile, isExisting } from './disk.ts'
+import { DiskAdmission, type LogState } from './disk-admission.ts'
 import { LogFolder } from './log-folder.ts'
 import { BATCH_BYTES, BATCH_HEADER_BYTES, BatchWriter, fileHeader, MAX_BATCH_BYTES } from './records.ts'
 import { type Recovered, type RecoveredStore, Recovery } from './recovery.ts'
@@ -80,12 +78,6 @@ const MIN_REWRITE_BYTES = 64 * 1024 * 1024
 const LOG_SHARE = 3 / 4
 /** In a store, this share of the free space replaces `MIN_REWRITE_BYTES` if it is less. */
 const FREE_SHARE = 1 / 4
-/**
- * A store refuses writes while less space is free than the smaller of this size and this share of
- * the volume. The reserve takes the last write that was accepted, and the records of a restart.
- */
-const RESERVE_BYTES = 64 * 1024 * 1024
-const RESERVE_SHARE = 1 / 16
 /** Backpressure: old copies are put back only while fewer bytes than this wait for the disk. */
 const BEHIND_BYTES = 4 * 1024 * 1024
 /** The shortest time between two attempts to recover from a failure with a snapshot. */
@@ -146,6 +138,7 @@ export class DiskLog implements StoreLog {
   readonly #parts: DiskLogParts
   readonly #folder: LogFolder
   readonly #backlog = new Backlog()
+  readonly #admission: DiskAdmission
   /**
    * The log file that gets new changes. `null` before the first one is created, and after a
    * failure.
@@ -185,7 +178,6 @@ export class DiskLog implements StoreLog {
   /** The size of the largest unit or single change in `#batch`, and in `#spare`. */
   #largestBytes = 0
   #largestSpareBytes = 0
-  #wasRefusing = false
   /**
    * The next log file, or `creating` while it is being created. Until the log has switched to it,
    * changes go to the current file.
@@ -226,8 +218,6 @@ export class DiskLog implements StoreLog {
   /** When the last attempt to recover from a failure began, by `Clock.now`. */
   #retriedMs = Number.NEGATIVE_INFINITY
   #logBytes = 0
-  /** The size of the store's data at the last write to a file. 0 in a cache. */
-  #dataBytes = 0
   #snapshotBytes = 0
   #snapshotMs = 0
   #snapshotChanges = 0
@@ -245,6 +235,7 @@ export class DiskLog implements StoreLog {
     this.#parts = parts
     this.#proceedSoon = coalesced(parts.clock, 'soon', () => this.#proceed())
     this.#folder = new LogFolder(parts.disk, parts.logger, kept)
+    this.#admission = new DiskAdmission(parts, this.#folder, this.#backlog)
     this.copies = copies
     this.wasIntact = isIntact
     this.featureLevel = featureLevel
@@ -271,29 +262,9 @@ export class DiskLog implements StoreLog {
     return this.#batch.bytes + this.#spare.bytes
   }
 
-  /** The space that will be free when the waiting changes and the running snapshot are written. */
-  get #availableBytes(): number {
-    const { capacityBytes, freeBytes } = this.#folder
-    if (capacityBytes === 0) return Number.POSITIVE_INFINITY
-    return freeBytes - this.#waitingBytes - this.#snapshotSpaceBytes
-  }
-
-  /**
-   * The disk space to reserve for the rest of the running snapshot. If deleting the replaced files
-   * will not free enough space for the next snapshot, the shortfall is reserved too.
-   */
-  get #snapshotSpaceBytes(): number {
-    if (this.#snapshot === null) return 0
-    const bytes = this.#dataBytes
-    return Math.max(0, bytes - this.#snapshot.bytes) + Math.max(0, bytes - this.#folder.replacedBytes)
-  }
-
-  get #reserveBytes(): number {
-    return Math.min(RESERVE_BYTES, this.#folder.capacityBytes * RESERVE_SHARE)
-  }
-
-  get #isFull(): boolean {
-    return this.#parts.isDurable && this.#availableBytes < this.#reserveBytes
+  get #state(): LogState {
+    if (!this.#collects || this.hasGap || this.#isStuck) return 'failed'
+    return this.#file === null ? 'opening' : 'open'
   }
 
   /**
@@ -302,11 +273,7 @@ export class DiskLog implements StoreLog {
    */
   get #displacesSnapshot(): boolean {
     if (this.#snapshot === null || !this.#collects || this.syncsWrites) return false
-    return this.#parts.isDurable && this.#availableBytes < this.#reserveBytes / 2
-  }
-
-  get #isFailing(): boolean {
-    return !this.#collects || this.hasGap || this.#isStuck || this.#backlog.isHung || this.#isFull
+    return this.#admission.isHalfOfReserveUsed(this.#waitingBytes)
   }
 
   /**
@@ -314,8 +281,7 @@ export class DiskLog implements StoreLog {
    * while the log is intact, because the attempt would use up space that the log needs.
    */
   get #lacksSnapshotSpace(): boolean {
-    const { isDurable, store } = this.#parts
-    return isDurable && this.#file !== null && !this.hasGap && this.#availableBytes < store.stats().bytes
+    return this.#file !== null && !this.hasGap && this.#admission.lacksSnapshotSpace(this.#waitingBytes)
   }
 
   get windowBytes(): number {
@@ -327,19 +293,16 @@ export class DiskLog implements StoreLog {
   }
 
   get admission(): StoreLog['admission'] {
-    if (!this.#parts.isDurable) return 'accept'
-    if (this.#isFailing) return 'refuse'
-    return this.#file === null || this.#backlog.exceedsWindow(this.#waitingBytes) ? 'wait' : 'accept'
+    return this.#admission.decide(this.#state, this.#waitingBytes)
   }
 
   get volume(): VolumeStats {
-    const { capacityBytes, freeBytes } = this.#folder
-    return { usedBytes: Math.max(0, capacityBytes - freeBytes), capacityBytes, isFailing: this.#isFailing }
+    return this.#admission.volume(this.#state, this.#waitingBytes)
   }
 
   noteWritten(bytes: number): void {
     this.#folder.noteWritten(bytes)
-    if (this.#parts.isDurable) this.#dataBytes = this.#parts.store.stats().bytes
+    this.#admission.measureData()
   }
 
   stats(): DiskLogStats {
@@ -355,7 +318,7 @@ export class DiskLog implements StoreLog {
       snapshotMs: this.#snapshotMs,
       changesSinceSnapshot: this.changes - this.#snapshotChanges,
       isWritingSnapshot: this.#rewrite !== 'none',
-      hasFailed: this.#isFailing,
+      hasFailed: this.volume.isFailing,
     }
   }
 
@@ -664,11 +627,10 @@ export class DiskLog implements StoreLog {
       this.#backlog.settle(this.#backlog.writtenBytes)
     }
     this.#syncEarly()
-    const minBytes = isDurable ? Math.min(MIN_REWRITE_BYTES, this.#availableBytes * FREE_SHARE) : MIN_REWRITE_BYTES
+    const availableBytes = this.#admission.availableBytes(this.#waitingBytes)
+    const minBytes = isDurable ? Math.min(MIN_REWRITE_BYTES, availableBytes * FREE_SHARE) : MIN_REWRITE_BYTES
     const isLarge = this.#logBytes > Math.max(minBytes, this.#snapshotBytes * LOG_SHARE)
-    // On a small volume, the log gets only half of the space that the next snapshot does not need.
-    const spareBytes = this.#availableBytes - this.#dataBytes - this.#reserveBytes
-    const isTight = isDurable && this.#logBytes > Math.max(spareBytes, this.#reserveBytes / 2)
+    const isTight = this.#admission.isTight(this.#logBytes, this.#waitingBytes)
     // If a snapshot would not fit, postpone the rewrite without reporting a failure. The files that
     // the last snapshot has replaced may not have been deleted yet.
     if ((isLarge || isTight) && !this.#needsRetry && !this.#lacksSnapshotSpace) this.rewrite()
@@ -781,12 +743,17 @@ export class DiskLog implements StoreLog {
     }
     const { changes } = this
     const snapshot: Snapshot = new Snapshot(this.#parts, this, `snapshot-${number}`, (error) => {
-      this.#snapshot = null
+      this.#setSnapshot(null)
       if (error === null) this.#snapshotWritten(snapshot, number, changes)
       else this.#rewriteFailed(error)
       this.#proceed()
     })
+    this.#setSnapshot(snapshot)
+  }
+
+  #setSnapshot(snapshot: Snapshot | null): void {
     this.#snapshot = snapshot
+    this.#admission.reserveFor(snapshot)
   }
 
   /**
@@ -890,26 +857,17 @@ export class DiskLog implements StoreLog {
     else this.#folder.markGap(after, !this.#parts.isDurable)
   }
 
-  #logAdmission(): void {
-    const { logger } = this.#parts
-    if (this.#wasRefusing === (this.admission === 'refuse')) return
-    this.#wasRefusing = !this.#wasRefusing
-    if (this.#wasRefusing)
-      logger.error({ ...this.volume }, 'the volume is full or failing: as a primary, this member refuses writes')
-    else logger.info({}, 'the volume takes writes again')
-  }
-
   #tick(): void {
     const { clock, sync } = this.#parts
     if (this.#closing !== null || this.#isClosed) return
     this.#updateMarker()
     this.#folder.measure()
     this.#backlog.tick(this.#waitingBytes)
-    this.#logAdmission()
+    this.#admission.logChange(this.#state, this.#waitingBytes)
     this.#mayRepeatWrite = true
     if (this.#isStuck) this.#proceed()
     // A snapshot frees space if the files have many replaced or expired entries.
-    this.#needsRetry ||= this.#isFull && this.#rewrite === 'none'
+    this.#needsRetry ||= this.#admission.isFull(this.#waitingBytes) && this.#rewrite === 'none'
     if (this.#needsRetry && clock.now() - this.#retriedMs >= RETRY_MS && this.rewrite()) this.#retriedMs = clock.now()
     const isDue = sync === 'everysec' && this.#unsyncedSinceMs !== null && this.#syncs === 0
     if (isDue && this.#file !== null) this.#sync(this.#file)
