@@ -8,8 +8,7 @@
  *   script, or while replicated entries wait for their primaries to evict.
  * - Lookups by key and by slot: a keyed hash table for each slot (`slot-tables.ts`).
  * - Searches by prefix and suffix: two sorted indexes (`search-indexes.ts`, `key-search.ts`).
- * - Overwrites: in place if the new record fits, else in a new block. A patch (`patch.ts`) or a new
- *   expiry leaves the other bytes of the value where they are.
+ * - Writes: in place if the new record fits, else in a new block (`record-placer.ts`).
  * - Eviction: approximate, by sampling (`eviction-policy.ts`, `evictor.ts`).
  * - Expiry: expired entries and old tombstones are found by time (`expiry-wheel.ts`, `sweeper.ts`).
  * - Invalidation: rules make old entries invisible at once (`invalidation-rules.ts`). They are
@@ -32,8 +31,6 @@ import type { EntryHandle } from '../model/entry-handle.ts'
 import { type InvalidationRule, MIN_RULE_MS, RULE_MS } from '../model/invalidation-rule.ts'
 import { KeySampler } from '../model/key-sampler.ts'
 import type { MissProjection } from '../model/miss-projection.ts'
-import { OWN_BUFFER_BYTES, takeOver } from '../model/own-buffer.ts'
-import { applyPatch, isPatch } from '../model/patch.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
 import { SLOT_ENTRIES_PER_TURN, slotOf } from '../model/slot.ts'
 import type { SlotSet } from '../model/slot-set.ts'
@@ -70,8 +67,8 @@ import {
   OVERDRAWN_BYTES,
   RESERVE_SHARE,
   SEGMENTS,
-  SPARE_SHARE,
 } from './options.ts'
+import { RecordPlacer } from './record-placer.ts'
 import {
   type ApplyOutcome,
   type DropReason,
@@ -97,18 +94,6 @@ const FIRST_NODES_BYTES = 8 * 1024
 const DIRECTORY_SHARE = 1 / 73
 
 /**
- * The store caches the last buffers that it found to be outside the arena, but only up to this
- * length. The cached reference would keep a longer buffer from being garbage collected.
- */
-const MAX_OUTSIDER_BYTES = 64 * 1024
-
-/**
- * A very large entry has a memory segment of its own. If the entry shrinks to less than this share
- * of the segment, it is moved to a smaller block.
- */
-const MIN_OWN_USE = 7 / 8
-
-/**
  * When tags are invalidated, this many entries are examined at once. Background sweeps examine any
  * that remain.
  */
@@ -119,7 +104,6 @@ const NO_SIZES = Array.from({ length: DATABASES }, () => ({ keys: 0, expiring: 0
 export class SlabStore implements Store {
   log: StoreLog | null = null
   keepsRules = false
-  growthBytes = 0
   readonly epochs: AccessEpochs = new AccessEpochs()
   readonly unit: AtomicUnit = new AtomicUnit()
   readonly hits: KeySampler = new KeySampler()
@@ -130,6 +114,7 @@ export class SlabStore implements Store {
   readonly #advisor = new SizeAdvisor()
   readonly #onAccess: StoreOptions['onAccess']
   readonly #evictor: Evictor
+  readonly #placer: RecordPlacer
   readonly #finder: BatchLookup
   readonly #search: KeySearch
   readonly #sweeper: Sweeper
@@ -147,12 +132,6 @@ export class SlabStore implements Store {
    * stored entries.
    */
   #tagRule = 0
-  /**
-   * A cache of the last two buffers that were found to be outside the arena. There are two because
-   * a write often has its key and its value in different buffers.
-   */
-  #outsider: Buffer = NO_BYTES
-  #earlierOutsider: Buffer = NO_BYTES
   readonly #agedMs: (nowMs: number, ageMs: number) => number
   readonly #leadMs: () => number
   readonly #reservedBytes: number
@@ -203,6 +182,7 @@ export class SlabStore implements Store {
       random.fast ?? random,
       this.#removeHidden,
     )
+    this.#placer = new RecordPlacer(this.#indexes, this.#evictor)
     this.#finder = new BatchLookup(this.#indexes)
     this.#search = new KeySearch(this.#indexes)
     this.#sweeper = new Sweeper(this.#indexes, this.#evictor)
@@ -210,6 +190,10 @@ export class SlabStore implements Store {
     this.#newest = new NewestStamps(this.#indexes)
     this.#invisible = new InvisibleEntries(this.#indexes)
     this.#sample = new RandomKeySampler(this.#indexes, random)
+  }
+
+  get growthBytes(): number {
+    return this.#placer.growthBytes
   }
 
   get rules(): Rules {
@@ -338,7 +322,7 @@ export class SlabStore implements Store {
     accessMark?: number,
   ): ApplyOutcome {
     const { arena, tables, records, rules, writers } = this.#indexes
-    this.growthBytes = 0
+    this.#placer.growthBytes = 0
     if (rules.covers(entry.key, entry.keyStart, entry.keyEnd, entry.ms, entry.counter)) return 'stale'
     const known = handle !== undefined && handle.revision === this.#revision
     const hash = known ? handle.hash : this.#indexes.hashOf(entry.key, entry.keyStart, entry.keyEnd)
@@ -367,18 +351,18 @@ export class SlabStore implements Store {
     // may move or overwrite them. A value that was changed in place needs no copy, as long as its
     // record stays where it is.
     const hasValue = edit === null && old !== 0 && records.hasValue(old, entry)
-    let source = hasValue || edit !== null ? entry : this.#outside(entry)
+    let source = hasValue || edit !== null ? entry : this.#placer.outside(entry)
     const mark =
       copiedMark ??
       (old === 0 ? this.#eviction.onInsert(hash, nowMs) : this.#eviction.onRead(records.lastAccessOf(old), nowMs))
-    if (old !== 0 && this.#overwriteInPlace(old, source, slot, edit)) {
+    if (old !== 0 && this.#placer.overwriteInPlace(old, source, slot, edit)) {
       records.setLastAccess(old, mark)
       this.#newest.note(slot, entry)
       this.log?.applied(source, delta)
       if (delta !== undefined && delta.growthBytes >= EXPECTED_FROM_BYTES) this.#expectGrowth(old, delta, nowMs)
       return 'applied'
     }
-    if (hasValue) source = this.#outside(entry)
+    if (hasValue) source = this.#placer.outside(entry)
     this.#revision++
     const writer = writers.acquire(entry.writer)
     if (writer < 0) return 'full'
@@ -386,7 +370,9 @@ export class SlabStore implements Store {
     this.#evictor.begin(nowMs, old, isCopy)
     if (delta !== undefined && edit === null && entry.bytes >= EXPECTED_FROM_BYTES) this.#evictor.endExpectation()
     const applied =
-      old === 0 ? this.#insert(source, slot, hash, writer, mark) : this.#overwrite(source, slot, writer, mark, edit)
+      old === 0
+        ? this.#placer.insert(source, slot, hash, writer, mark)
+        : this.#placer.overwrite(source, slot, writer, mark, edit)
     if (applied) {
       if (old === 0) this.epochs.onInsert(this.growthBytes / GRANULE_BYTES, arena.limitGranules, nowMs)
       this.#advisor.onWritten(hash)
@@ -866,162 +852,6 @@ export class SlabStore implements Store {
     return this.#indexes.tables.find(slotOf(key, start, end), this.#indexes.hashOf(key, start, end), key, start, end)
   }
 
-  #insert(entry: Entry, slot: number, hash: number, writer: number, mark: number): boolean {
-    const { arena, records } = this.#indexes
-    const granules = records.granulesFor(entry)
-    if (!this.#evictor.makeSpace(granules)) return false
-    this.#evictor.pinned = this.#evictor.allocate(granules)
-    if (this.#evictor.pinned === 0) return false
-    const isReserved = this.#indexes.reserve(slot, hash, this.#evictor.allocate)
-    const block = this.#evictor.pinned
-    this.#evictor.pinned = 0
-    if (!isReserved) {
-      arena.free(block)
-      return false
-    }
-    this.#write(block, entry, writer)
-    records.setLastAccess(block, mark)
-    this.#indexes.account(block, slot)
-    this.#indexes.index(block, slot, hash)
-    this.growthBytes = this.#indexes.bytesFor(entry)
-    return true
-  }
-
-  /** The fast path of an overwrite. Returns false, without a change, if it does not apply. */
-  #overwriteInPlace(address: number, entry: Entry, slot: number, edit: Delta | null): boolean {
-    if (edit === null) return this.#indexes.overwriteInPlace(address, entry, slot)
-    const { records } = this.#indexes
-    const start = records.valueStart(address)
-    const length = records.valueLength(address)
-    if (entry.valueEnd - entry.valueStart !== length) return false
-    entry.setValue(records.bytesOf(address), start, start + length)
-    if (!this.#indexes.overwriteInPlace(address, entry, slot)) return false
-    if (isPatch(edit)) applyPatch(edit, entry.value, start, length)
-    return true
-  }
-
-  /**
-   * Overwrites a stored entry with `entry`. The address of the stored entry is in
-   * `#evictor.pinned`, which protects it from eviction. Returns false if there is not enough
-   * memory.
-   */
-  #overwrite(entry: Entry, slot: number, writer: number, mark: number, edit: Delta | null): boolean {
-    const { arena, records } = this.#indexes
-    const granules = records.granulesFor(entry)
-    const oldGranules = arena.sizeOf(this.#evictor.pinned)
-    const withSpare = edit === null ? granules : granules + Math.floor(granules * SPARE_SHARE)
-    const wantsSpare = edit !== null && isPatch(edit) && granules > oldGranules
-    let block = edit !== null && granules <= oldGranules ? this.#evictor.pinned : 0
-    if (wantsSpare) block = this.#blockFor(withSpare, entry, slot)
-    if (block === 0) block = this.#blockFor(granules, entry, slot)
-    if (block === 0) return false
-    const old = this.#evictor.pinned
-    this.#indexes.unaccount(old, slot)
-    if (edit === null) this.#write(block, entry, writer)
-    else this.#writeEdited(old, block, entry, writer, edit)
-    records.setLastAccess(block, mark)
-    if (block === old) {
-      arena.shrink(old, withSpare)
-    } else {
-      this.#indexes.redirect(old, block)
-      arena.free(old)
-    }
-    this.#indexes.account(block, slot)
-    this.growthBytes = ((edit === null ? arena.chargeOf(granules) : arena.sizeOf(block)) - oldGranules) * GRANULE_BYTES
-    return true
-  }
-
-  /**
-   * Writes an entry whose value results from the record at `old` and the delta. `block` may be that
-   * record. The old bytes are copied only if their position changes.
-   */
-  #writeEdited(old: number, block: number, entry: Entry, writer: number, edit: Delta): void {
-    const { records } = this.#indexes
-    const bytes = records.bytesOf(block)
-    const from = records.valueStart(old)
-    const to = records.valueStartFor(block, entry)
-    const oldLength = records.valueLength(old)
-    if (block !== old || from !== to) records.bytesOf(old).copy(bytes, to, from, from + oldLength)
-    if (isPatch(edit)) applyPatch(edit, bytes, to, oldLength)
-    records.write(block, entry.setValue(bytes, to, to + entry.valueEnd - entry.valueStart), writer)
-  }
-
-  /**
-   * Writes an entry into a block. For a very large value (`OWN_BUFFER_BYTES` or more), a copy to
-   * another buffer is avoided in two cases: the value is already in the block's buffer, or the
-   * caller has handed the value's buffer over to the store. The value is then only shifted within
-   * its buffer.
-   */
-  #write(block: number, entry: Entry, writer: number): void {
-    const { arena, records } = this.#indexes
-    const { value, valueStart, valueEnd } = entry
-    if (valueEnd - valueStart >= OWN_BUFFER_BYTES) {
-      const isInBlock = value === records.bytesOf(block)
-      if (isInBlock || this.#mayAdopt(value, records.bytesOf(block).length)) {
-        const start = records.valueStartFor(block, entry)
-        Buffer.from(value.buffer).copyWithin(start, valueStart, valueEnd)
-        if (!isInBlock) arena.adopt(block, value.buffer)
-        entry.setValue(records.bytesOf(block), start, start + valueEnd - valueStart)
-      }
-    }
-    records.write(block, entry, writer)
-  }
-
-  /**
-   * Whether the store may use the buffer of a value as a memory segment of `bytes`, instead of
-   * copying the value. The caller must have handed the buffer over, and the buffer must not be much
-   * larger than the segment.
-   */
-  #mayAdopt(value: Buffer, bytes: number): boolean {
-    const { byteLength } = value.buffer
-    const fits = value.byteOffset === 0 && bytes <= byteLength && bytes > byteLength * MIN_OWN_USE
-    return takeOver(value) && fits && !this.#indexes.arena.owns(value)
-  }
-
-  /**
-   * Returns the block in which to write the new version of an entry: its current block, or a new
-   * one. Returns 0 if there is not enough memory. Only the difference in size is freed by eviction,
-   * because the store always keeps enough memory free to hold both blocks during the write.
-   */
-  #blockFor(granules: number, entry: Entry, slot: number): number {
-    const { arena, records } = this.#indexes
-    const evictor = this.#evictor
-    if (arena.isOwn(evictor.pinned)) return this.#blockForOwn(granules)
-    const oldGranules = arena.sizeOf(evictor.pinned)
-    if (granules <= oldGranules) return evictor.pinned
-    // A tombstone needs no check for free memory. It may use all of the memory that is normally
-    // kept free, so that keys can be deleted even from a full store.
-    if (!entry.tombstone) {
-      const isLarger = entry.valueEnd - entry.valueStart > records.valueLength(evictor.pinned) || entry.tagsLength > 0
-      if (!(isLarger ? evictor.makeSpace(granules, oldGranules) : evictor.makeSpaceInReserve(granules - oldGranules)))
-        return 0
-    }
-    const old = evictor.pinned
-    return this.#indexes.grow(old, slot, granules) ? old : evictor.allocate(granules)
-  }
-
-  /**
-   * Returns the block for the new version of an entry that has a segment of its own, or 0 if there
-   * is not enough memory. The write releases the old segment, so the memory limit is raised by that
-   * segment's size during the allocation. A smaller value is never refused.
-   */
-  #blockForOwn(granules: number): number {
-    const { arena } = this.#indexes
-    const evictor = this.#evictor
-    const old = evictor.pinned
-    const oldGranules = arena.sizeOf(old)
-    if (granules <= oldGranules && granules > oldGranules * MIN_OWN_USE) return old
-    if (granules > oldGranules && !evictor.fits(granules)) return 0
-    const { limitGranules } = arena
-    arena.limitGranules =
-      (granules <= oldGranules ? Math.max(limitGranules, arena.takenGranules) : limitGranules) + oldGranules
-    let block: number
-    if (granules <= oldGranules) block = arena.allocate(granules) || old
-    else block = evictor.makeSpace(granules) ? evictor.allocate(granules) : 0
-    arena.limitGranules = limitGranules
-    return block
-  }
-
   #flush(database: number): void {
     if (this.#newest.areFlushed) {
       this.clear()
@@ -1127,33 +957,6 @@ export class SlabStore implements Store {
   /** Releases all memory of the store if it has no entries. */
   #clearIfEmpty(): void {
     if (this.#indexes.entries === 0) this.clear()
-  }
-
-  /**
-   * Returns the entry itself, or a copy if its bytes are in the arena, where the coming write could
-   * move or overwrite them. A very large value is not copied, because it has a separate buffer that
-   * the write leaves intact.
-   */
-  #outside(entry: Entry): Entry {
-    const hasTagsOutside = entry.tagsLength === 0 || this.#isOutside(entry.tags)
-    if (!hasTagsOutside || !this.#isOutside(entry.key)) return entry.copy()
-    const isLarge = entry.valueEnd - entry.valueStart >= OWN_BUFFER_BYTES
-    return entry.value === entry.key || isLarge || this.#isOutside(entry.value) ? entry : entry.copy()
-  }
-
-  /**
-   * Whether a buffer is outside the store's own memory (the arena). The check costs half as much as
-   * a whole write, so the last two buffers that were found to be outside are cached. The cache
-   * cannot go stale, because a buffer always refers to the same memory.
-   */
-  #isOutside(bytes: Buffer): boolean {
-    if (bytes === this.#outsider || bytes === this.#earlierOutsider) return true
-    if (this.#indexes.arena.owns(bytes)) return false
-    if (bytes.length <= MAX_OUTSIDER_BYTES) {
-      this.#earlierOutsider = this.#outsider
-      this.#outsider = bytes
-    }
-    return true
   }
 }
 
