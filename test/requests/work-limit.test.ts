@@ -206,6 +206,22 @@ test('the work of a closed connection keeps its memory until it finishes, for at
   assert.equal([limit.heldKeys, clock.pending], [0, 0])
 })
 
+test('a closed connection releases its work of any size, and starts a timer only if it has some', () => {
+  for (const keys of [0, 0.5, 1, 2, 300, 301]) {
+    const { clock, limit } = scene()
+    const ticket = limit.newTicket()
+    // The first key of a connection is free, and holds no memory.
+    ticket.begin(1)
+    ticket.begin(keys)
+    clock.advance(1000)
+    ticket.close()
+    ticket.close()
+    assert.equal([limit.heldKeys, clock.pending], [keys, keys > 0 ? 1 : 0], `${keys} keys`)
+    clock.advance(5000)
+    assert.is(limit.heldKeys, 0, `${keys} keys`)
+  }
+})
+
 test('one key is free only if nothing is ahead of it on its connection', () => {
   const { limit, fill } = scene()
   fill()
