@@ -10,6 +10,7 @@ import { bulks, type Client, serversOf, startServer } from '../../../protocols/r
 import { clientMemory } from '../../../support/client-memory.ts'
 import { localCache } from '../../../support/local-cache.ts'
 import { PATIENT_CLIENT } from '../../../support/until.ts'
+import { Speaker } from '../speaker.ts'
 
 const test = suite('commands: DUMP and RESTORE')
 
@@ -96,6 +97,29 @@ test('the deleted entries of a dumped stream count as work', () => {
     loadValue(payload.raw(Buffer.alloc(14)).view())
   }
   assert.is(budget.attempt(load), TOO_COSTLY)
+})
+
+test('the command budget lets RESTORE load a dump of 8 MB, as a string or a collection', () => {
+  const bytes = 8_000_000
+  const large = 'v'.repeat(bytes)
+  for (const write of ['SET', 'RPUSH']) {
+    const speaker = new Speaker({ limits: { maxKeyBytes: 100, maxValueBytes: 2 * bytes } })
+    speaker.say(write, 'from', large)
+    const dumped = speaker.say('DUMP', 'from')
+    assert.ok(dumped.length > bytes, 'the payload is not compressed')
+    assert.is(speaker.say('RESTORE', 'to', 0, dumped.slice(dumped.indexOf('\n') + 1, -2)), '+OK\r\n', write)
+  }
+})
+
+test('the checksum of a payload counts as work', () => {
+  const speaker = new Speaker()
+  const restore = (bytes: number): unknown =>
+    budget.attempt(() => {
+      budget.extend(-2 * MAX_COMMAND_NS)
+      return speaker.say('RESTORE', 'k', 0, 'p'.repeat(bytes))
+    })
+  assert.match(String(restore(1_000_000)), 'checksum are wrong')
+  assert.is(restore(5_000_000), TOO_COSTLY)
 })
 
 test.run()
