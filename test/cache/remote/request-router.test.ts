@@ -12,10 +12,11 @@ import { buffers } from '../../../src/lib/buffer-pool.ts'
 import { ByteReader } from '../../../src/lib/bytes.ts'
 import { ValueKind } from '../../../src/model/entry.ts'
 import { slotOf } from '../../../src/model/slot.ts'
+import { Timing, type WaitReason } from '../../../src/model/timing.ts'
 import { decodeTerm } from '../../../src/placement/index.ts'
 import type { PeerIdentity } from '../../../src/transport/links.ts'
 import { getOf, operationOf } from '../../support/operations.ts'
-import { MIB, SLOT, TIMEOUT_MS, term, trio } from '../trio.ts'
+import { type Member, MIB, SLOT, TIMEOUT_MS, term, trio } from '../trio.ts'
 
 const test = suite('request router')
 
@@ -458,6 +459,45 @@ test('large requests that wait for the send window follow a new route, and leave
   send()
   assert.is(network.log.length, 6)
 })
+
+test('the wait for the send window is queue time of the requests that do not fit, and only of those', () => {
+  const { a, clock } = trio()
+  const timings = [MIB, MIB, MIB, 1].map((bytes, i) => {
+    const timing = new Timing(clock).start()
+    a.run(Op.Set, `key${i}`, 'v'.repeat(bytes), { timing })
+    return timing
+  })
+  clock.advance(10)
+  assert.equal(
+    timings.map(({ waitedFor, queueMs }) => `${waitedFor} ${queueMs}`),
+    [' 0', ' 0', 'send-window 2', ' 0'],
+  )
+})
+
+const OBSTACLES: [WaitReason, (primary: Member, isOn: boolean) => unknown][] = [
+  ['primary', (primary, isOn) => (primary.otherwise = isOn ? null : 'here')],
+  ['lock', (primary, isOn) => (isOn ? primary.lockSlots([SLOT]) : primary.unlockSlots([SLOT]))],
+  ['write-memory', (primary, isOn) => (primary.hasCongestedReplica = isOn)],
+  ['new-replica', (primary, isOn) => (primary.needsNewCopy = () => isOn)],
+]
+
+for (const [reason, obstruct] of OBSTACLES) {
+  test(`a wait for ${reason} is queue time with that reason, at the primary and through another member`, () => {
+    for (const via of ['b', 'a'] as const) {
+      const { clock, b, [via]: member } = trio()
+      const timing = new Timing(clock).start()
+      b.replicas.set(SLOT, 1)
+      b.newCopiesTake = () => false
+      b.waitForAck = (_slot, _all, _timeoutMs, done) => done(true)
+      obstruct(b, true)
+      const set = member.run(Op.Set, 'k', 'v'.repeat(MIB), { timing, ack: AckMode.Replica })
+      clock.advance(100)
+      obstruct(b, false)
+      clock.advance(100)
+      assert.equal([set.outcome, timing.waitedFor, timing.queueMs >= 99], ['new', reason, true], `through ${via}`)
+    }
+  })
+}
 
 test('after a long request, the other queued ones wait for the next turn, in order', () => {
   const { b, clock } = trio()
