@@ -1,7 +1,9 @@
 /** TLS in front of a protocol server: which clients are served, and with which certificate. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { type AddressInfo, connect as connectPlain, createServer, type Socket } from 'node:net'
+import type { Writable } from 'node:stream'
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -11,6 +13,8 @@ import { type Certificate, parseCertificate } from '../../src/lib/certificate.ts
 import { SystemClock } from '../../src/lib/clock.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { TextServer } from '../../src/protocols/text/index.ts'
+import { GrpcClient } from '../protocols/grpc/grpc-client.ts'
+import { CACHE, withServer as withGrpc } from '../protocols/grpc/running.ts'
 import { accessWith } from '../support/access.ts'
 import { TestCa } from '../support/certificates.ts'
 import { clientMemory } from '../support/client-memory.ts'
@@ -217,6 +221,52 @@ test('large writes arrive intact, and are encrypted piece by piece', async () =>
   const received = Buffer.concat(await secure((server.address() as AddressInfo).port).toArray())
   assert.ok(received.toString() === parts.join(''))
   assert.is(firstBytes, 64 * 1024)
+})
+
+/** Returns the size of the largest write to an HTTP/2 stream of a server during `run`. */
+async function largestStreamWrite(run: () => Promise<void>): Promise<number> {
+  let largest = 0
+  const watch = (message: unknown): void => {
+    const { stream } = message as { stream: Writable }
+    const { _write: write, _writev: writev } = stream
+    stream._write = (chunk: Buffer, encoding, done) => {
+      largest = Math.max(largest, chunk.length)
+      write.call(stream, chunk, encoding, done)
+    }
+    stream._writev = (chunks, done) => {
+      largest = Math.max(largest, Buffer.concat(chunks.map(({ chunk }) => chunk)).length)
+      writev?.call(stream, chunks, done)
+    }
+  }
+  subscribe('http2.server.stream.created', watch)
+  try {
+    await run()
+  } finally {
+    unsubscribe('http2.server.stream.created', watch)
+  }
+  return largest
+}
+
+test('large gRPC responses, single or streamed, are written piece by piece only over TLS', async () => {
+  const [key, value] = [Buffer.from('k'), Buffer.alloc(300_000, 'abc')]
+  const tls = tlsWith({ protocol: 'h2', allowsPlain: true })
+  await withGrpc({ tls }, async ({ port, client: plain }) => {
+    const encrypted = new GrpcClient(port, CACHE, 'cache.proto', {}, trusted)
+    try {
+      await plain.call('Set', { key, value })
+      for (const client of [encrypted, plain]) {
+        const get = async () => assert.ok((await client.call<{ value: Buffer }>('Get', { key })).value.equals(value))
+        const search = async () => assert.is((await client.collect('Search', { values: true })).failure, null)
+        for (const call of [get, search]) {
+          const bytes = await largestStreamWrite(call)
+          assert.ok(client === plain ? bytes > value.length : bytes === 64 * 1024, `${call.name}: ${bytes} bytes`)
+        }
+      }
+    } finally {
+      encrypted.close()
+      tls.destroy()
+    }
+  })
 })
 
 test('a protocol server can abort a connection', async () => {
