@@ -824,4 +824,32 @@ test('a stream holds no reply while it has no connection, and holds them again a
   assert.ok(session.sender.outlet.isBehind)
 })
 
+const MIB_VALUE = 'v'.repeat(MIB)
+
+/** Writes until the backlog is over its limit. */
+function overflow(session: Session): void {
+  for (let bytes = 0; bytes < MAX_BACKLOG_BYTES + 2 * MIB; bytes += MIB) session.write('large', MIB_VALUE)
+}
+
+const INTERRUPTIONS: [string, (session: Session) => unknown][] = [
+  ['its backlog is dropped', overflow],
+  ['a unit exceeds its backlog', (session) => session.unit.run('admitted', () => overflow(session))],
+  ['its connection closes', (session) => session.disconnect()],
+  ['its connection is replaced', (session) => session.connect()],
+  ['it is closed', (session) => session.sender.close()],
+]
+
+for (const [name, interrupt] of INTERRUPTIONS) {
+  test(`a stalled stream holds neither waiting nor later replies once ${name}`, () => {
+    const session = connected()
+    const { outlet } = session.sender
+    session.out?.hold()
+    session.write('first')
+    outlet.await(() => {})
+    assert.equal([outlet.isAwaited, outlet.isBehind], [true, true])
+    interrupt(session)
+    assert.equal([outlet.isAwaited, replyWaitMs(session)], [false, 0])
+  })
+}
+
 test.run()
