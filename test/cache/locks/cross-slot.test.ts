@@ -3,9 +3,11 @@ import { deleteOf } from '../../support/operations.ts'
 import '../../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { AckMode, Condition, ExpiryMode, Op } from '../../../src/cache/operation.ts'
+import { AckMode, Condition, ExpiryMode, Op, type Requester } from '../../../src/cache/operation.ts'
 import { LOCK, UNLOCK } from '../../../src/cache/remote/lock-calls.ts'
+import type { ResponseRoom } from '../../../src/cache/response-room.ts'
 import { slotOf } from '../../../src/model/slot.ts'
+import { Timing } from '../../../src/model/timing.ts'
 import { ask, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { CacheCluster, TIMEOUT_MS } from '../cache-cluster.ts'
 
@@ -353,6 +355,61 @@ test('a burst on the same slots outlasts the timeout while it makes progress, an
   assert.equal(statesOfBurst(TIMEOUT_MS + 100), ['TRY_AGAIN'])
   assert.equal(statesOfBurst(TIMEOUT_MS - 100), ['done'])
   assert.equal([read(cluster, one), read(cluster, two)], ['100', '100'])
+})
+
+/** Response memory that is unavailable until `grant`. */
+function scarceRoom(): { room: ResponseRoom; grant: () => void } {
+  let isGranted = false
+  const waiting: ((error: null) => void)[] = []
+  const room: ResponseRoom = {
+    account: {},
+    isWaiting: false,
+    capBytes: null,
+    take: () => isGranted,
+    wait: (_bytes, done) => void waiting.push(done),
+    collected: () => {},
+    release: () => {},
+  }
+  const grant = (): void => {
+    isGranted = true
+    for (const done of waiting.splice(0)) done(null)
+  }
+  return { room, grant }
+}
+
+test('a transaction that waits for response memory keeps its place in its chain, and holds no lock', () => {
+  for (const by of ['a', 'c']) {
+    for (const starved of ['2', '3']) {
+      const cluster = new CacheCluster()
+      const [one, two] = keysOfAll(cluster)
+      const { room, grant } = scarceRoom()
+      const timing = new Timing(cluster.clock).start()
+      const chain = { last: null, isRevoked: false, server: { pause: null } }
+      const requester: Requester = { gone: false, hasGivenUp: () => false, chain }
+      const answers: string[] = []
+      for (const name of '1234') {
+        cluster.cache(by).atomically({
+          keys: [Buffer.from(one), Buffer.from(two)],
+          stores: true,
+          ack: AckMode.Local,
+          requester,
+          ...(name === starved && { room, timing }),
+          origin: '',
+          run: (execute) => void execute(operationOf(Op.Append, two, name)),
+          encode: () => Buffer.alloc(0),
+          onResult: () => {},
+          done: (error) => answers.push(error?.code ?? name),
+        })
+      }
+      cluster.clock.advance(200)
+      const earlier = starved === '2' ? '1' : '12'
+      const label = `number ${starved} waits at ${by}`
+      assert.equal([answers.join(''), read(cluster, two), lockedSlots(cluster)], [earlier, earlier, 0], label)
+      grant()
+      cluster.clock.advance(200)
+      assert.equal([answers.join(''), read(cluster, two), timing.waitedFor], ['1234', '1234', 'response-memory'], label)
+    }
+  }
 })
 
 test.run()
