@@ -1,12 +1,16 @@
 /** Each protocol holds the reply to a write at the reply gate, and answers reads meanwhile. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Condition, Op } from '../../src/cache/operation.ts'
 import { Outlet } from '../../src/model/reply-gate.ts'
 import { SLAB_BYTES } from '../../src/protocols/resp/reply-buffer-pool.ts'
+import { UserCache } from '../../src/requests/user-cache.ts'
+import { accessWith, userWith } from '../support/access.ts'
 import type { FakeCache } from '../support/fake-cache.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { call } from '../support/http-client.ts'
 import { localCache } from '../support/local-cache.ts'
+import { ask, deleteOf, getOf, operationOf, setOf } from '../support/operations.ts'
 import { until } from '../support/until.ts'
 import { withServer as withGrpc } from './grpc/running.ts'
 import { httpServer } from './http/harness.ts'
@@ -117,5 +121,30 @@ test('text', () =>
       held.cache as unknown as FakeCache,
     ),
   ))
+
+test('HTTP, gRPC and text: a held reply has the outcome of its own write, whatever is executed meanwhile', () => {
+  const outcomesOf = (isHeld: boolean): unknown[] => {
+    const clock = new FakeClock()
+    const stream = new Outlet(0, () => {})
+    const cache = new UserCache(localCache({ clock, stream }).cache, accessWith(), userWith('allkeys +@all'), () => {})
+    if (isHeld) stream.written++
+    const writes = [
+      setOf('k', '5'),
+      operationOf(Op.Increment, 'k', '1'),
+      operationOf(Op.Increment, 'k', '10'),
+      setOf('k', 'refused', { condition: Condition.IfAbsent }),
+      setOf('k', 'text'),
+      operationOf(Op.Increment, 'k', '1'),
+      deleteOf('k'),
+      deleteOf('k'),
+    ].map((operation) => ask(cache, operation))
+    assert.is(ask(cache, getOf('missing')).state, 'done')
+    clock.advance(0)
+    for (const { times } of writes) assert.is(times, isHeld ? 0 : 1)
+    stream.passed(stream.written, true)
+    return writes.map(({ state, told }) => [state, told])
+  }
+  assert.equal(outcomesOf(true), outcomesOf(false))
+})
 
 test.run()
