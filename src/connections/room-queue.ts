@@ -115,8 +115,6 @@ export class RoomQueue {
   #stalls = new Map<Account, Stall>()
   /** The bytes of the reserve that each connection has taken. */
   readonly #overtakers = new Map<Account, number>()
-  /** The rooms of unknown size that have overtaken the queue, until they are released. */
-  readonly #unknownOvertakers = new Set<Room>()
   /**
    * True if the client has had a reservation before, and was never found with unread output. Such a
    * client frees its memory quickly, so it may use the whole remaining reserve.
@@ -185,6 +183,7 @@ export class RoomQueue {
 
   /** Called when the unread responses of a connection have changed. */
   outputChanged(account: Account, deltaBytes: number): void {
+    if (deltaBytes < 0) this.#refundReserve(account)
     const overdraft = this.#overdraft
     if (overdraft === null && deltaBytes > this.#memory.limits.totalBytes) {
       // This response alone exceeds the clients' memory budget, and its size was not known in
@@ -198,10 +197,15 @@ export class RoomQueue {
     this.#settle(overdraft)
   }
 
+  /** Charges the reserve with all that the connection holds, once the size of a result is known. */
+  chargeReserve(account: Account): void {
+    this.#overtakers.set(account, account.reservedBytes + account.responseBytes)
+  }
+
   /** Called when a request has released its whole reservation. */
   released(room: Room): void {
     this.#readsFast.getOrInsert(room.account, true)
-    if (this.#unknownOvertakers.delete(room)) this.#chargeAll(room.account)
+    this.#refundReserve(room.account)
     const overdraft = this.#overdraft
     if (overdraft?.room !== room) return
     overdraft.room = null
@@ -215,7 +219,6 @@ export class RoomQueue {
     this.reservedBytes -= account.reservedBytes
     account.reservedBytes = 0
     this.#overtakers.delete(account)
-    for (const room of this.#unknownOvertakers) if (room.account === account) this.#unknownOvertakers.delete(room)
     if (this.#overdraft?.account === account) this.#overdraft = null
     this.wake()
   }
@@ -238,27 +241,24 @@ export class RoomQueue {
     return true
   }
 
-  /** Takes `bytes` from the reserve, if possible. O(requests that use the reserve). */
+  /** Takes `bytes` from the reserve, if possible. O(connections that use the reserve). */
   #overtake(room: Room, bytes: number): boolean {
     const { account } = room
-    for (const running of this.#unknownOvertakers) this.#chargeAll(running.account)
     let leftBytes = this.#memory.limits.totalBytes * RESERVE_SHARE
-    for (const [other, takenBytes] of this.#overtakers) {
-      const heldBytes = Math.min(takenBytes, other.reservedBytes + other.responseBytes)
-      if (heldBytes === 0) this.#overtakers.delete(other)
-      else this.#overtakers.set(other, heldBytes)
-      leftBytes -= heldBytes
-    }
+    for (const other of this.#overtakers.keys()) leftBytes -= this.#refundReserve(other)
     const totalBytes = (this.#overtakers.get(account) ?? 0) + bytes
     if (totalBytes > (this.#readsFast.get(account) ? leftBytes : leftBytes / 2)) return false
-    if (bytes === UNKNOWN_BYTES) this.#unknownOvertakers.add(room)
+    if (bytes === UNKNOWN_BYTES) room.isOnReserve = true
     else this.#overtakers.set(account, totalBytes)
     return true
   }
 
-  /** Makes the next `#overtake` charge the reserve with all that the connection holds then. */
-  #chargeAll(account: Account): void {
-    this.#overtakers.set(account, Number.POSITIVE_INFINITY)
+  /** Gives back what the connection no longer holds, and returns what it still has taken. */
+  #refundReserve(account: Account): number {
+    const takenBytes = Math.min(this.#overtakers.get(account) ?? 0, account.reservedBytes + account.responseBytes)
+    if (takenBytes === 0) this.#overtakers.delete(account)
+    else this.#overtakers.set(account, takenBytes)
+    return takenBytes
   }
 
   /**
@@ -343,6 +343,8 @@ export class Room implements ResponseRoom {
    * because of the size of the response.
    */
   isTaken = false
+  /** True if the request has overtaken the queue with a response of unknown size. */
+  isOnReserve = false
   #isBehind = false
   #isOver = false
   #waits = 0
@@ -426,6 +428,7 @@ export class Room implements ResponseRoom {
     else if (this.isTaken) {
       this.#resize(0)
       this.isTaken = false
+      this.isOnReserve = false
       this.account.rooms--
       this.#queue.released(this)
       this.#queue.wake()
@@ -448,6 +451,7 @@ export class Room implements ResponseRoom {
     this.#queue.reservedBytes += bytes - this.bytes
     this.account.reservedBytes += bytes - this.bytes
     this.bytes = bytes
+    if (this.isOnReserve) this.#queue.chargeReserve(this.account)
   }
 }
 

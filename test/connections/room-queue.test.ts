@@ -111,6 +111,31 @@ test('the large result of a script uses up the reserve, even if others overtook 
   }
 })
 
+test('a result that a script has collected uses up the reserve before it is written', () => {
+  const { a, c, d, events } = scene()
+  a.ask(10 * MIB, UNKNOWN_BYTES)
+  const script = c.account.newRoom()
+  assert.ok(script.take(UNKNOWN_BYTES))
+  script.collected(2 * MIB)
+  d.ask(MIB / 4)
+  assert.is(events(), 'a')
+  script.release()
+  assert.is(events(), 'd')
+})
+
+test('the reserve is not charged for later output of a client whose script has overtaken', () => {
+  for (const resultBytes of [0, 2 * MIB]) {
+    const { a, b, c, d, events } = scene()
+    a.ask(10 * MIB, UNKNOWN_BYTES)
+    c.ask(resultBytes, UNKNOWN_BYTES)
+    for (const client of [a, c]) client.read()
+    c.ask(9 * MIB)
+    b.ask(5 * MIB)
+    d.ask(MIB / 4)
+    assert.is(events(), 'a, c, c, d')
+  }
+})
+
 test('a client that reads fast may take the whole reserve, and a slow one half of it', () => {
   const { a, b, c, d, events } = scene()
   for (const client of [a, b]) client.ask(MIB)
