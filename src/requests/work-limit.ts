@@ -3,9 +3,9 @@
  * much of this work as it can finish. Other requests wait before they are parsed into objects.
  *
  * The rule is that a request waits only behind requests of about its own size. Work is measured in
- * keys, and sorted into size classes. Each class has its own queue, and may begin the same number
- * of keys in each round, so no class can starve another one (deficit round robin; Shreedhar and
- * Varghese, 1995).
+ * keys, and sorted into six size classes: up to 4, 16, 64, 256 and 1,024 keys, and larger. Each
+ * class has its own queue, and may begin 450 keys in each round, so no class can starve another one
+ * (deficit round robin; Shreedhar and Varghese, 1995).
  *
  * A round ends when the member has caught up: each request in the request queue has run a step, and
  * the primaries have answered the batches of the previous round. So work that waits for anything
@@ -18,8 +18,8 @@
  * A pipeline is admitted command by command, and its class grows with it (`pipeline-size.ts`). Two
  * rules keep it moving:
  *
- * - Portion: after a wait, the client may begin `PORTION_KEYS` before it has to queue again, unless
- *   it outgrows the class. Otherwise a pipeline would queue once for each command.
+ * - Portion: after a wait, the client may begin 300 keys before it has to queue again, unless it
+ *   outgrows the class. Otherwise a pipeline would queue once for each command.
  * - Promotion: a client that keeps sending without waiting for its replies may use a larger class
  *   that can admit it now. This is an exception to the rule above: its backlog would otherwise
  *   grow without end behind a flood of its own size.
