@@ -29,7 +29,7 @@ test('every file that is listed by name exists', () => {
 })
 
 test('a filter finds files of any tier', () => {
-  assert.equal(filesOf('quick', 'simulation/mutants'), ['test/simulation/mutants.test.ts'])
+  assert.equal(filesOf('quick', 'simulation/mutants-1'), ['test/simulation/mutants-1.test.ts'])
 })
 
 test.run()

@@ -1,7 +1,7 @@
 /**
  * Mutants: each one replaces a rule of the product by a wrong one, and the simulation must find it.
  *
- * `npm run simulate -- --mutant NAME` searches for a seed, and `mutants.test.ts` replays the pinned
+ * `npm run simulate -- --mutant NAME` searches for a seed, and `mutant-suite.ts` replays the pinned
  * one. `rewrites.ts` changes the source when it is loaded, so the product contains no test code. A
  * mutant whose snippet no longer exists is refused and must be updated.
  *
