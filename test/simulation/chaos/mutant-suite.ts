@@ -10,7 +10,7 @@ import * as assert from 'uvu/assert'
 import { MUTANTS } from './mutants.ts'
 import type { Outcome } from './verdict.ts'
 
-/** The mutants have several test files, because together they take as long as one file may. */
+/** The number of test files. One file with all mutants can exceed the runner's time limit. */
 const PARTS = 3
 
 const SEEDS = fileURLToPath(new URL('./seeds.ts', import.meta.url))
