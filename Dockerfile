@@ -2,7 +2,7 @@
 # Build: docker build -t jackdaw:dev .
 # The version of Node is that of package.json, because the server uses internal interfaces of Node.
 # The bundle is the same for all platforms, so this stage needs no emulation.
-FROM --platform=$BUILDPLATFORM node:26.10.0-trixie-slim AS build
+FROM --platform=$BUILDPLATFORM node:26.15.1-trixie-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json tsconfig.json ./
 COPY packages/client/package.json packages/client/
@@ -17,7 +17,7 @@ COPY packages packages
 COPY src src
 RUN node packages/console/build.ts && node scripts/bundle.ts
 
-FROM node:26.10.0-trixie-slim
+FROM node:26.15.1-trixie-slim
 LABEL org.opencontainers.image.title="Jackdaw" \
       org.opencontainers.image.description="A Kubernetes-native replicated in-memory cache: any pod serves any key" \
       org.opencontainers.image.licenses="MIT"

@@ -200,10 +200,15 @@ export class RequestParser {
     // body into a new buffer for that callback. A body with a `Content-Length` bypasses llhttp's
     // callback: `parse` passes it on without a copy.
     const wantsChunks = this.missingBytes === 0
-    if (wantsChunks !== this.#wantsChunks) this.#parser[HTTPParser.kOnBody] = wantsChunks ? this.#onBody : null
+    if (wantsChunks !== this.#wantsChunks) this.#parser[HTTPParser.kOnBody] = wantsChunks ? this.#onChunk : null
     this.#wantsChunks = wantsChunks
     this.state = 'body'
     return 0
+  }
+
+  /** Node keeps a callback that it has called once, even after `#onHead` has removed it. */
+  readonly #onChunk = (bytes: Buffer): void => {
+    if (this.#wantsChunks) this.#onBody(bytes)
   }
 
   readonly #onComplete = (): void => {

@@ -76,6 +76,13 @@ test('a body ends at its length or after its last chunk, whatever it contains', 
   ])
 })
 
+test('each body arrives once if chunked bodies and bodies with a length alternate', () => {
+  const plain = 'POST / HTTP/1.1\r\nContent-Length: 1\r\n\r\na'
+  const chunked = 'POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nb\r\n0\r\n\r\n'
+  const seen = ['POST / 1.1 keep [Content-Length,1] a', 'POST / 1.1 keep [Transfer-Encoding,chunked] b']
+  assert.equal(parse((plain + chunked).repeat(2)), [...seen, ...seen])
+})
+
 test('a head with many headers is complete, and so is the next one', () => {
   const names = Array.from({ length: 70 }, (_, i) => `h${i}`)
   assert.equal(parse(`GET /many HTTP/1.1\r\n${names.map((name) => `${name}: v\r\n`).join('')}\r\n${GET}`), [
