@@ -21,4 +21,4 @@ if (process.env.JACKDAW_DATA_DIR === 'data') {
 process.env.NODE_COMPILE_CACHE ??= `${import.meta.dirname}/../node_modules/.cache/node`
 module.enableCompileCache()
 const { launch } = await import('../src/launcher/launch.ts')
-await launch(process.argv.slice(2))
+launch(process.argv.slice(2))

@@ -16,8 +16,7 @@ interface Report {
   readonly slots: number
   readonly unservedSlots: number
   readonly slotsWithoutReplica: number
-  /** Missing in the report of 0.7.0. */
-  readonly absent?: readonly string[]
+  readonly absent: readonly string[]
   readonly members: readonly MemberOfReport[]
 }
 
@@ -132,7 +131,7 @@ async function cluster({ client, terminal, json, options }: Session<{ readonly r
   const report = JSON.parse(reply.toString()) as Report
   const members = report.members.toSorted((a, b) => (a.name < b.name ? -1 : 1))
   const isSharded = members.every(({ role }) => role === undefined)
-  const { absent = [] } = report
+  const { absent } = report
   const missing = [...absent, ...members.filter(({ state }) => state === 'dead').map(({ name }) => name)].sort()
   if (json) await terminal.write(`${reply}\n`)
   else {

@@ -49,9 +49,9 @@ export function addServerCommands(shell: Shell): void {
 }
 
 /** Turns this process into a server, which parses the arguments after `start` itself. */
-async function start(terminal: Terminal): Promise<void> {
+function start(terminal: Terminal): void {
   terminal.release()
-  await launch(process.argv.slice(3))
+  launch(process.argv.slice(3))
 }
 
 async function dev(terminal: Terminal): Promise<ExitCode> {

@@ -12,6 +12,7 @@ for (const [fixture, expectation] of [
   ['0.1.0-early.jsonl.gz', { lacks: EARLY_LACKS, hasTtls: true }],
   ['0.7.0.jsonl.zst', {}],
   ['checksum.jsonl.zst', {}],
+  ['0.8.0.jsonl.zst', {}],
 ] as const) {
   test(`a restore has every key of the backup ${fixture}`, async () => {
     const member = await startLoneMember()

@@ -39,9 +39,9 @@ test('calls, fields and codes keep their numbers', () => {
   assert.fixture(numbers(), read('numbers.txt'))
 })
 
-test('the messages and numbers of version 0.7.0 are unchanged', () => {
+test('the messages and numbers of version 0.8.0 are unchanged', () => {
   const current = new Set([...fixtures.map(([name, hex]) => `${name} = ${hex}`), ...numbers().split('\n')])
-  const released = new Set(read('0.7.0.txt').split('\n'))
+  const released = new Set(read('0.8.0.txt').split('\n'))
   assert.equal([...released.difference(current)], [])
 })
 
