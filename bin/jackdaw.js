@@ -1,57 +1,42 @@
 #!/usr/bin/env node
 /**
- * The command `jackdaw`. A checkout runs the TypeScript sources. The npm package has only the
- * bundle, because Node.js refuses to run TypeScript below `node_modules`. Both need Node.js 26, so
- * an older one runs this file again with that version.
+ * The command `jackdaw`: chooses the Node.js that runs `command-line.js`. That is the program which
+ * JACKDAW_NODE names, else the running one if it is supported, else Jackdaw's own.
  */
+import './end-with-parent.js'
 import { spawn } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, realpathSync } from 'node:fs'
 import { constants } from 'node:os'
 import { fileURLToPath } from 'node:url'
-
-const NEEDED = 26
-const PARENT_CHECK_MS = 500
+import { runsOnSupportedNode } from './node-version.js'
 
 const inPackage = (path) => fileURLToPath(new URL(`../${path}`, import.meta.url))
-const isCheckout = existsSync(inPackage('src'))
 
-if (process.argv[2] === 'dev') {
-  endWithParent()
-  // The members of a checkout then start without parsing TypeScript again.
-  if (isCheckout) process.env.NODE_COMPILE_CACHE ??= inPackage('node_modules/.cache/node')
-}
-if (Number.parseInt(process.versions.node, 10) >= NEEDED) {
-  await import(isCheckout ? '../src/cli/main.ts' : '../dist/jackdaw-cli.js')
-} else if (isCheckout) {
+const namedNode = process.env.JACKDAW_NODE
+// The server would report the variable as an unknown option.
+delete process.env.JACKDAW_NODE
+
+if (namedNode) {
+  runWith(namedNode, 'bin/command-line.js')
+} else if (runsOnSupportedNode()) {
+  await import('./command-line.js')
+} else if (existsSync(inPackage('src'))) {
+  // The Node.js of a checkout is checked too, because it is outdated until the next `npm ci`.
   const node = inPackage('node_modules/node/bin/node')
-  if (!existsSync(node)) await import('../scripts/require-node.js')
-  runWith(node)
+  if (!existsSync(node) || realpathSync(node) === process.execPath) await import('../scripts/require-node.js')
+  runWith(node, 'bin/jackdaw.js')
 } else {
   const { cachedNode } = await import('./cached-node.js')
-  runWith(cachedNode())
+  runWith(cachedNode(), 'bin/command-line.js')
 }
 
-/** A test runner or `npx` that is killed cannot pass a signal on, and would leave the cluster. */
-function endWithParent() {
-  const first = parents()
-  setInterval(() => parents() === first || process.kill(process.pid, 'SIGHUP'), PARENT_CHECK_MS).unref()
-}
-
-/** npm runs a command through `sh`. On Debian, that shell stays between them, and outlives npm. */
-function parents() {
-  const { env, ppid } = process
-  try {
-    const [, aboveShell] = /\(sh\) . (\d+)/.exec(readFileSync(`/proc/${ppid}/stat`, 'utf8')) ?? []
-    return `${ppid} ${env.npm_lifecycle_event && aboveShell}`
-  } catch {
-    return `${ppid}`
-  }
-}
-
-function runWith(node) {
-  const args = [inPackage('bin/jackdaw.js'), ...process.argv.slice(2)]
-  const child = spawn(node, args, { stdio: 'inherit' })
+function runWith(node, script) {
+  const child = spawn(node, [inPackage(script), ...process.argv.slice(2)], { stdio: 'inherit' })
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGHUP', 'SIGUSR2'])
     process.on(signal, () => child.kill(signal))
   child.on('exit', (code, signal) => process.exit(code ?? 128 + (constants.signals[signal] ?? 0)))
+  child.on('error', ({ code }) => {
+    console.error(`jackdaw: cannot run ${node}${namedNode ? ', which JACKDAW_NODE names' : ''}: ${code}`)
+    process.exit(1)
+  })
 }

@@ -1,9 +1,8 @@
 /**
  * `npm run bundle`: bundles the server as `dist/main.js` and the command line as
  * `dist/jackdaw-cli.js`, and copies the files that the server reads at the start (see
- * src/lib/asset-path.ts). So the image and the npm package need no `node_modules`, and all packages
- * are development dependencies. The bundles are not minified, so that stack traces are readable
- * without a source map, which would need memory.
+ * src/lib/asset-path.ts). So the image and the npm package need no `node_modules`. The bundles are
+ * not minified, so that stack traces are readable without a source map, which would need memory.
  */
 import { chmodSync, cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'

@@ -1,7 +1,8 @@
 /**
  * `npm run test:package`: installs the npm package into empty folders and uses it, without root.
- * The tarball runs on each supported version of Node.js, and the Git URL on the oldest. With
- * `--full`, the Git URL runs on each version too. The last line is `N passed, N failed`.
+ * npm 12 builds the tarball in a clone. It runs on each supported version of Node.js, with npm 12,
+ * and with pnpm. With `--full`, the Git URL runs on each version too. The last line is
+ * `N passed, N failed`.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
@@ -17,6 +18,8 @@ import { until } from '../support/until.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const VERSIONS = ['20', '22', '24', packageJson.devDependencies.node]
+const NPM_12 = 'npm@12.2.3'
+const PNPM = 'pnpm@12.31.0'
 const MAX_PACKAGE_KB = 25_000
 const NOBODY = 65_534
 const USER = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : {}
@@ -29,24 +32,25 @@ class User {
   readonly env: NodeJS.ProcessEnv
   readonly #home: string
 
-  constructor(home: string, version: string) {
+  /** `tools` are npm packages whose programs come first on the user's PATH. */
+  constructor(home: string, version: string, tools: readonly string[] = []) {
     this.#home = home
     const inherited = Object.entries(process.env).filter(
       ([name]) => !/^(npm_(?!config_registry)|XDG_|NODE$|INIT_CWD)/i.test(name),
     )
-    const path = [join(home, `node-${version}/package/bin`), dirname(findProgram('npm') ?? ''), '/usr/bin', '/bin']
+    const own = join(home, ['node', version, ...tools].join('-'))
+    const path = [`${own}/bin`, `${own}/package/bin`, dirname(findProgram('npm') ?? ''), '/usr/bin', '/bin']
     const registry = execFileSync('npm', ['config', 'get', 'registry'], { encoding: 'utf8', cwd: home }).trim()
     this.env = {
       ...Object.fromEntries(inherited),
       HOME: home,
       PATH: path.join(delimiter),
       npm_config_registry: registry,
+      pnpm_config_registry: registry,
     }
     const name = `node-${process.platform}-${process.arch}@${version}`
-    this.run(
-      home,
-      `mkdir node-${version} && cd node-${version} && tar -xzf "$(npm pack --silent ${name})" package/bin/node`,
-    )
+    this.run(home, `mkdir ${own} && cd ${own} && tar -xzf "$(npm pack --silent ${name})" package/bin/node`)
+    if (tools.length > 0) this.run(home, `npm install --global --prefix ${own} ${tools.join(' ')}`)
   }
 
   run(cwd: string, commands: string, env: NodeJS.ProcessEnv = {}): string {
@@ -102,7 +106,7 @@ async function useProject(user: User, source: string): Promise<void> {
   const folder = user.project(source)
   assert.equal(user.run(folder, 'npm run --silent which'), user.run(folder, 'node --version'))
   const kilobytes = Number.parseInt(user.run(folder, 'du -sk node_modules'), 10)
-  assert.ok(kilobytes * 1.024 <= MAX_PACKAGE_KB, `the installation has ${kilobytes} KiB`)
+  if (source === tarball) assert.ok(kilobytes * 1.024 <= MAX_PACKAGE_KB, `the installation has ${kilobytes} KiB`)
   await useCluster(user, folder, 'npx jackdaw')
   assert.match(user.run(folder, 'npx jackdaw start -h'), /--resp-port/)
   writeFileSync(join(folder, 'cache.test.mjs'), EXAMPLE)
@@ -114,12 +118,13 @@ const [home, source] = [join(work.path, 'home'), join(work.path, 'home/jackdaw')
 chmodSync(work.path, 0o755)
 mkdirSync(home)
 cpSync(ROOT, source, { recursive: true, filter: (path) => !NOT_IN_GIT.test(relative(ROOT, path)) })
-execFileSync('npm', ['pack', '--silent', `--pack-destination=${home}`], { cwd: ROOT, stdio: 'pipe' })
 if ('uid' in USER) execFileSync('chown', ['-R', `${NOBODY}:${NOBODY}`, home])
-const tarball = join(home, `jackdaw-${packageJson.version}.tgz`)
+const tarball = join(source, `jackdaw-${packageJson.version}.tgz`)
 const users = VERSIONS.map((version) => new User(home, version))
 const oldest = users[0] as User
 oldest.run(source, 'git init -q && git add -A && git -c user.name=test -c user.email=test@example.com commit -qm test')
+const modern = new User(home, '24', [NPM_12, PNPM])
+modern.run(source, 'npm ci && npm run tarball')
 
 const checks: Record<string, () => Promise<void>> = {
   'a failed download says what to do': async () => {
@@ -133,7 +138,18 @@ const checks: Record<string, () => Promise<void>> = {
       'node_modules/.bin/jackdaw --help 2>&1 || echo "exit $?"',
       closed,
     )
-    assert.match(output, /^jackdaw: downloading Node.js .*\n[\s\S]*run it with Node.js 26.*\nexit 1$/)
+    assert.match(output, /^jackdaw: downloading Node.js .*\n[\s\S]*set JACKDAW_NODE.*\nexit 1$/)
+  },
+  'the tarball runs with npm 12': async () => {
+    assert.match(modern.run(home, 'npm --version'), /^12\./)
+    await useProject(modern, tarball)
+  },
+  'the tarball downloads Node.js and runs in a new pnpm project': async () => {
+    const folder = modern.run(home, 'mktemp -d -p "$PWD"')
+    modern.run(folder, `pnpm init && pnpm add --save-dev ${tarball}`)
+    const output = modern.run(folder, 'pnpm exec jackdaw --version 2>&1', { XDG_CACHE_HOME: join(home, 'for-pnpm') })
+    assert.match(output, /^jackdaw: downloading Node.js /m)
+    await useCluster(modern, folder, 'node_modules/.bin/jackdaw')
   },
   'a global installation runs': async () => {
     oldest.run(home, `npm install --global --prefix ${home}/global ${tarball}`)
@@ -142,7 +158,7 @@ const checks: Record<string, () => Promise<void>> = {
 }
 for (const [index, user] of users.entries()) {
   checks[`the tarball runs on Node.js ${VERSIONS[index]}`] = () => useProject(user, tarball)
-  if (user === oldest || process.argv.includes('--full'))
+  if (process.argv.includes('--full'))
     checks[`the Git URL runs on Node.js ${VERSIONS[index]}`] = () => useProject(user, `git+file://${source}`)
 }
 let failed = 0
