@@ -2,13 +2,16 @@
  * `npm run migrate -- BACKUP DIRECTORY...`: converts the data directories of an old release into a
  * backup, which `jackdaw restore` loads. The release that wrote them starts on copies of them, one
  * member for each, and exports their entries. So the server needs no code for old formats.
+ *
+ * On a busy machine, the old members can lose slots while they start. They then start again on
+ * fresh copies, and only the last attempt counts.
  */
 import { existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { constants, tmpdir } from 'node:os'
 import { dirname, join, resolve, sep } from 'node:path'
 import { dumpLines } from '../src/cli/backup-restore/backup.ts'
 import { writeWhole } from '../src/cli/backup-restore/backup-files.ts'
-import { Losses } from '../src/cli/backup-restore/losses.ts'
+import { Losses, type OnLoss } from '../src/cli/backup-restore/losses.ts'
 import { type ExitCode, exitCodeOf, UsageError } from '../src/cli/exit-code.ts'
 import { Terminal } from '../src/cli/terminal.ts'
 import { OldCluster } from './migrate/old-cluster.ts'
@@ -17,6 +20,8 @@ import { install, releaseOf } from './migrate/old-releases.ts'
 
 const USAGE = `usage: npm run migrate -- BACKUP DIRECTORY...
 Writes the entries of old data directories to the new file BACKUP. Name the directory of each member.`
+
+const ATTEMPTS = 3
 
 async function migrate(words: readonly string[], terminal: Terminal): Promise<ExitCode> {
   // npm runs scripts in the project's folder, and names the user's folder in this variable.
@@ -30,10 +35,9 @@ async function migrate(words: readonly string[], terminal: Terminal): Promise<Ex
   const release = releaseOf(format)
 
   const folder = mkdtempSync(join(tmpdir(), 'jackdaw-migrate-'))
-  const losses = new Losses(terminal, false)
-  const cluster = new OldCluster(release, folder, losses.report)
+  let cluster: OldCluster | undefined
   process.on('exit', () => {
-    cluster.kill()
+    cluster?.kill()
     rmSync(folder, { recursive: true, force: true, maxRetries: 5 })
   })
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
@@ -43,14 +47,32 @@ async function migrate(words: readonly string[], terminal: Terminal): Promise<Ex
   await install(release, folder)
   const names = directories.map(({ name }) => name).join(', ')
   terminal.say(`loading the directories of ${names}. If the cluster had further members, keys can be missing`)
-  await cluster.start(directories)
+  for (let attempt = 1; ; attempt++) {
+    const found: Parameters<OnLoss>[0][] = []
+    cluster = new OldCluster(release, folder, (loss) => found.push(loss))
+    await cluster.start(directories)
+    const exported = await writeBackup(cluster, backup)
+    await cluster.end()
+    if (cluster.hasLostSlots && attempt < ATTEMPTS) {
+      rmSync(backup)
+      terminal.say('some slots have no complete copy: starting the old members again')
+      continue
+    }
+    const losses = new Losses(terminal, false)
+    for (const loss of found) losses.report(loss)
+    terminal.say(`${exported} exported${losses.words}. Load them with: jackdaw restore ${backup}`)
+    return losses.exitCode
+  }
+}
+
+/** Returns the number of entries. */
+async function writeBackup(cluster: OldCluster, path: string): Promise<number> {
   let exported = 0
   const lines = dumpLines(cluster.pages(), (entries) => {
     exported = entries
   })
-  await writeWhole(backup, lines)
-  terminal.say(`${exported} exported${losses.words}. Load them with: jackdaw restore ${backup}`)
-  return losses.exitCode
+  await writeWhole(path, lines)
+  return exported
 }
 
 const terminal = new Terminal()

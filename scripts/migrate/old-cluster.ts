@@ -4,11 +4,11 @@
  * and have a random password and member key, because other users of the machine can connect there.
  */
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
+import { randomBytes, randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { createReadStream, createWriteStream } from 'node:fs'
-import { mkdir } from 'node:fs/promises'
-import { type AddressInfo, createServer } from 'node:net'
+import { mkdir, rm } from 'node:fs/promises'
+import { createServer, type Server } from 'node:net'
 import { totalmem } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -33,6 +33,9 @@ const HOST = '127.0.0.1'
 const PORTS = ['http', 'resp', 'cluster', 'text', 'grpc', 'gossip', 'peer', 'admin'] as const
 type Ports = Readonly<Record<(typeof PORTS)[number], number>>
 
+/** Outgoing connections get higher ports, so they cannot take one before its member listens. */
+const PORT_RANGE = [10_000, 32_768] as const
+
 /** The options with which the members were started are unknown, so no limit may drop an entry. */
 const LIMITS = {
   'eviction-policy': 'noeviction',
@@ -49,12 +52,14 @@ const LOSS = /damaged|missing on disk|fit into/
 /** Of the old releases, only 0.2.0 notices that no directory has a copy of a slot. */
 const LOST_SLOTS = /"lost":[1-9].*became primary/
 /** How long the members may take to become ready, after all have loaded their directories. */
-const READY_MS = 120_000
+const READY_MS = 600_000
 /** The release with format 1 can need minutes to export one large value. */
 const REQUEST_MS = 900_000
 const POLL_MS = 200
 
 export class OldCluster {
+  /** Whether a member has taken over slots without a complete copy. */
+  hasLostSlots = false
   readonly #release: Release
   readonly #folder: string
   readonly #onLoss: OnLoss
@@ -64,7 +69,6 @@ export class OldCluster {
   readonly #clients = new Map<number, JackdawClient>()
   #address = ''
   #loaded = 0
-  #hasLostSlots = false
   #failure: UsageError | null = null
 
   /** `folder` has the installed release, and gets the copies of the directories. */
@@ -77,6 +81,7 @@ export class OldCluster {
   /** Resolves when all members are ready. Rejects if one of them ends. */
   async start(directories: readonly OldDirectory[]): Promise<void> {
     for (const [i, { path, files }] of directories.entries()) {
+      await rm(this.#copyOf(i), { recursive: true, force: true })
       await mkdir(this.#copyOf(i))
       // Unlike `copyFile`, this does not copy the mode of a read-only file.
       for (const name of files)
@@ -117,6 +122,14 @@ export class OldCluster {
     for (const child of this.#children) child.kill('SIGKILL')
   }
 
+  /** Resolves when all members have ended, so that their copies can be replaced. */
+  async end(): Promise<void> {
+    const running = this.#children.filter(({ exitCode, signalCode }) => exitCode === null && signalCode === null)
+    this.kill()
+    await Promise.all(running.map((child) => once(child, 'exit')))
+    await Promise.all(Array.from(this.#clients.values(), (client) => client.close()))
+  }
+
   /** A remaining time would move the expiry by the delay of the export, so this asks the member. */
   async #expiryOf({ key, database, expiresAtMs }: DumpEntry): Promise<number | null> {
     if (expiresAtMs === null || !this.#release.exportsTtls) return expiresAtMs
@@ -153,8 +166,8 @@ export class OldCluster {
         const message = /"msg":"([^"]*)"/.exec(line)?.[1] ?? ''
         if (message === 'data loaded from disk') this.#loaded++
         else if (LOSS.test(message)) this.#onLoss({ reason: `${name}: ${message}` })
-        else if (LOST_SLOTS.test(line) && !this.#hasLostSlots) {
-          this.#hasLostSlots = true
+        else if (LOST_SLOTS.test(line) && !this.hasLostSlots) {
+          this.hasLostSlots = true
           this.#onLoss({ reason: 'some slots have no complete copy: is the directory of a member missing?' })
         }
       })
@@ -180,9 +193,19 @@ export class OldCluster {
 
 /** The members must know each other's ports before they start, so they cannot use the port 0. */
 async function freePorts(members: number): Promise<Ports[]> {
-  const servers = Array.from({ length: members * PORTS.length }, () => createServer().listen(0, HOST))
-  await Promise.all(servers.map((server) => once(server, 'listening')))
-  const free = servers.map((server) => (server.address() as AddressInfo).port)
+  const servers: Server[] = []
+  const free: number[] = []
+  while (free.length < members * PORTS.length) {
+    const port = randomInt(...PORT_RANGE)
+    const server = createServer().listen(port, HOST)
+    try {
+      await once(server, 'listening')
+      servers.push(server)
+      free.push(port)
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error
+    }
+  }
   await Promise.all(servers.map((server) => once(server.close(), 'close')))
   return Array.from({ length: members }, () => Object.fromEntries(PORTS.map((port) => [port, free.pop()])) as Ports)
 }

@@ -1,5 +1,7 @@
 /** The releases whose data directories the server no longer reads, and their installation. */
 import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { UsageError } from '../../src/cli/exit-code.ts'
@@ -17,6 +19,14 @@ const RELEASES: Readonly<Record<number, Release>> = {
   4: { name: '0.1.0', commit: 'a620f5cd9902746326490b83217f127629aa6769' },
   7: { name: '0.2.0', commit: '42cfa15cd9aada88b91af83e257ecf66472e22dd' },
 }
+/**
+ * The constants after which an old member gives up on a slow one, and takes over its slots. No
+ * option sets them. All members are on this machine, and the end of one ends the migration, so such
+ * a failover is always false.
+ */
+const PATIENCE = /^(export const (?:SUSPICION_MULTIPLIER|MAX_ROUND_MS|CANDIDATE_TIMEOUT_MS|UNKNOWN_PROCESS_MS)) = /gm
+const PATIENCE_FILES = ['src/membership/options.ts', 'src/replication/options.ts', 'src/node/options.ts']
+const PATIENCE_FACTOR = 1000
 const FIRST_FORMAT_OF_THE_SERVER = 8
 const PROJECT = join(import.meta.dirname, '../..')
 
@@ -39,6 +49,8 @@ export async function install({ commit }: Release, folder: string): Promise<void
     `the migration needs Git and the commit ${commit}. Run it in a full clone, or run \`git fetch --unshallow\``,
   )
   await run(['tar', '-xf', archive], folder, 'the old release cannot be unpacked')
+  for (const path of PATIENCE_FILES.map((file) => join(folder, file)).filter(existsSync))
+    await writeFile(path, (await readFile(path, 'utf8')).replace(PATIENCE, `$1 = ${PATIENCE_FACTOR} * `))
   await run(
     ['npm', 'ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'],
     folder,

@@ -2,13 +2,15 @@
  * `npm run migrate` converts the committed directories of old formats, and a member restores the
  * result. The migration needs the Git history and the npm registry.
  */
-import { spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { cpSync, existsSync, mkdirSync, mkdtempDisposableSync, readdirSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { releaseOf } from '../../scripts/migrate/old-releases.ts'
+import { install, releaseOf } from '../../scripts/migrate/old-releases.ts'
 import { checkContents, EARLY_LACKS } from '../formats/contents.ts'
 import { digestsOf } from '../formats/digests.ts'
 import { kill, startLoneMember } from '../support/lone-member.ts'
@@ -73,6 +75,38 @@ withHistory('a damaged file and a missing member are losses', () => {
   assert.is(status, 6, said)
   assert.match(said, /LOSS: jackdaw-0: .*damaged/)
   assert.match(said, /LOSS: .*directory of a member missing/)
+})
+
+withHistory('slots that the old members lose in one attempt come back in the next', async () => {
+  const fixtures = ['0.2.0-cluster/0', '0.2.0-cluster/1', '0.2.0-cluster/2']
+  using folder = folderWith(...fixtures)
+  // The first attempt gets little more than the headers of two directories.
+  for (const path of fixtures.slice(1).map((name) => join(folder.path, name)))
+    for (const file of readdirSync(path)) truncateSync(join(path, file), 100)
+  const child = spawn(process.execPath, [join(ROOT, 'scripts/migrate.ts'), 'backup', ...fixtures], {
+    env: { ...process.env, INIT_CWD: folder.path, TMPDIR: join(folder.path, 'tmp') },
+    timeout: HANG_MS,
+  })
+  const closed = once(child, 'close')
+  const said: string[] = []
+  for await (const line of createInterface(child.stderr)) {
+    said.push(line)
+    if (!line.endsWith('starting the old members again')) continue
+    child.kill('SIGSTOP')
+    cpSync(join(ROOT, 'test/formats/0.2.0-cluster'), join(folder.path, '0.2.0-cluster'), { recursive: true })
+    child.kill('SIGCONT')
+  }
+  assert.is((await closed)[0], 0, said.join('\n'))
+  assert.match(said.join('\n'), /starting the old members again\n21 exported\. /)
+})
+
+withHistory('the members of no old release declare a slow member dead', async () => {
+  for (const format of [1, 4, 7]) {
+    using folder = folderWith()
+    await install(releaseOf(format), folder.path)
+    const options = await import(join(folder.path, 'src/membership/options.ts'))
+    assert.ok(options.SUSPICION_MULTIPLIER * options.PROBE_INTERVAL_MS > 20 * 60_000, `format ${format}`)
+  }
 })
 
 withHistory('without the registry, the migration says that it needs it', () => {
