@@ -27,6 +27,19 @@ spec:
       app.kubernetes.io/name: jackdaw
       app.kubernetes.io/instance: "jackdaw"
 ---
+# Source: jackdaw/templates/secret-generator.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: jackdaw-secrets
+  labels:
+    app.kubernetes.io/instance: jackdaw
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: jackdaw-secrets
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: jackdaw-0.8.0
+automountServiceAccountToken: false
+---
 # Source: jackdaw/templates/serviceaccount.yaml
 apiVersion: v1
 kind: ServiceAccount
@@ -53,18 +66,6 @@ metadata:
     app.kubernetes.io/version: 0.8.0
     helm.sh/chart: jackdaw-0.8.0
 rules:
-  # The first pod creates the secrets, so that no later apply can change them. It must know what the
-  # earlier pods of a rolling update require.
-  - apiGroups: [""]
-    resources: [secrets]
-    verbs: [list, create, patch]
-    resourceNames: [jackdaw-members]
-  - apiGroups: [""]
-    resources: [pods]
-    verbs: [list]
-  - apiGroups: [apps]
-    resources: [statefulsets, controllerrevisions]
-    verbs: [list]
   # Discovery reads the pods of the StatefulSet and their expected number.
   - apiGroups: [""]
     resources: [pods]
@@ -72,6 +73,23 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [get, list, watch]
+---
+# Source: jackdaw/templates/secret-generator.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: jackdaw-secrets
+  labels:
+    app.kubernetes.io/instance: jackdaw
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: jackdaw-secrets
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: jackdaw-0.8.0
+rules:
+  # A secret can be made to contain the token of any account. So this account can read none.
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [create]
 ---
 # Source: jackdaw/templates/rolebinding.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -92,6 +110,25 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: jackdaw
+---
+# Source: jackdaw/templates/secret-generator.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: jackdaw-secrets
+  labels:
+    app.kubernetes.io/instance: jackdaw
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: jackdaw-secrets
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: jackdaw-0.8.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: jackdaw-secrets
+subjects:
+  - kind: ServiceAccount
+    name: jackdaw-secrets
 ---
 # Source: jackdaw/templates/service-grpc.yaml
 # gRPC has its own Service, because some proxies use HTTP/2 without TLS either for all ports of a
@@ -189,6 +226,155 @@ spec:
       port: 31337
       targetPort: text
       appProtocol: tcp
+---
+# Source: jackdaw/templates/secret-generator.yaml
+# Creates the missing secrets, and then sleeps without a token. It is not a Job, because Kubernetes
+# refuses to apply a Job again with another image.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: jackdaw-secrets
+  labels:
+    app.kubernetes.io/instance: jackdaw
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: jackdaw-secrets
+    app.kubernetes.io/version: 0.8.0
+    helm.sh/chart: jackdaw-0.8.0
+spec:
+  revisionHistoryLimit: 0
+  selector:
+    matchLabels:
+      app.kubernetes.io/instance: jackdaw
+      app.kubernetes.io/name: jackdaw-secrets
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/instance: jackdaw
+        app.kubernetes.io/name: jackdaw-secrets
+        sidecar.istio.io/inject: "false"
+      annotations:
+        linkerd.io/inject: disabled
+    spec:
+      serviceAccountName: jackdaw-secrets
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 1
+      securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      initContainers:
+        - name: create
+          image: "jackdaw:dev"
+          imagePullPolicy: IfNotPresent
+          resources:
+            limits:
+              memory: 128Mi
+            requests:
+              cpu: 10m
+              memory: 32Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          terminationMessagePolicy: FallbackToLogsOnError
+          command: [node, --input-type=module, --eval]
+          args:
+            - |
+              /**
+               * Creates the secrets with the member key and the password, unless they exist. It cannot read or
+               * change a secret: it only sends new ones, and the API server refuses a name that is taken.
+               *
+               * The script must not contain a dollar sign before a parenthesis, which Kubernetes would replace as
+               * a variable.
+               */
+              import { randomBytes } from 'node:crypto'
+              import { once } from 'node:events'
+              import { readFileSync } from 'node:fs'
+              import { request } from 'node:https'
+              import { json } from 'node:stream/consumers'
+              
+              const { ACCOUNT, KEYS_SECRET, PASSWORD_SECRET, METADATA, MEMBER_SELECTOR } = process.env
+              const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port } = process.env
+              const [ca, token, namespace] = ['ca.crt', 'token', 'namespace'].map((file) => readFileSync(`${ACCOUNT}/${file}`, 'utf8'))
+              
+              try {
+                if (KEYS_SECRET) await create(KEYS_SECRET, { keys: `${randomBytes(32).toString('base64')}\n` }, null)
+                if (PASSWORD_SECRET) await create(PASSWORD_SECRET, { password: randomBytes(16).toString('hex') }, await podWith(PASSWORD_SECRET))
+              } catch (error) {
+                console.error(error.message)
+                process.exit(1)
+              }
+              
+              /** If `pod` uses an earlier password, a dry run only checks that the secret still exists. */
+              async function create(name, stringData, pod) {
+                const secret = { metadata: { ...JSON.parse(METADATA), name }, stringData }
+                const { status, body } = await call(pod ? 'secrets?dryRun=All' : 'secrets', secret)
+                if (body.reason === 'AlreadyExists') return console.log(`the secret ${name} exists`)
+                if (status !== 201) throw new Error(`cannot create the secret ${name}: ${body.message}`)
+                if (pod) throw new Error(`the secret ${name} is gone, and a new password would lock out the clients. Create the secret again, with the password in /etc/jackdaw/auth/password of ${pod}`)
+                console.log(`created the secret ${name}`)
+              }
+              
+              /** Returns a member that has started with the secret. Pods that wait for it are pending. */
+              async function podWith(name) {
+                const { status, body } = await call(`pods?${new URLSearchParams({ labelSelector: MEMBER_SELECTOR, fieldSelector: 'status.phase=Running' })}`)
+                if (status !== 200) throw new Error(`cannot list the pods: ${body.message}`)
+                return body.items.find(({ spec }) => spec.volumes?.some(({ secret }) => secret?.secretName === name))?.metadata.name
+              }
+              
+              async function call(path, object) {
+                const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
+                const options = { host, port, ca, headers, method: object ? 'POST' : 'GET', signal: AbortSignal.timeout(30_000) }
+                const sent = request({ ...options, path: `/api/v1/namespaces/${namespace}/${path}` }).end(JSON.stringify(object))
+                const [response] = await once(sent, 'response').catch((error) => {
+                  throw new Error(`cannot reach the Kubernetes API: ${error.message}`)
+                })
+                // The error of the parser would quote the response, which can contain the secret.
+                return { status: response.statusCode, body: await json(response).catch(() => ({ message: `status ${response.statusCode}` })) }
+              }
+          env:
+            - name: ACCOUNT
+              value: /var/run/account
+            - name: METADATA
+              value: "{\"annotations\":{},\"labels\":{\"app.kubernetes.io/managed-by\":\"Helm\",\"app.kubernetes.io/name\":\"jackdaw\"}}"
+            - name: KEYS_SECRET
+              value: jackdaw-members
+          volumeMounts:
+            - name: account
+              mountPath: /var/run/account
+              readOnly: true
+      containers:
+        - name: idle
+          image: "jackdaw:dev"
+          imagePullPolicy: IfNotPresent
+          resources:
+            limits:
+              memory: 128Mi
+            requests:
+              cpu: 10m
+              memory: 32Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          command: [sleep, infinity]
+      volumes:
+        - name: account
+          projected:
+            sources:
+              - serviceAccountToken: { path: token, expirationSeconds: 600 }
+              - configMap: { name: kube-root-ca.crt }
+              - downwardAPI:
+                  items:
+                    - { path: namespace, fieldRef: { fieldPath: metadata.namespace } }
 ---
 # Source: jackdaw/templates/statefulset.yaml
 apiVersion: apps/v1
@@ -315,8 +501,6 @@ spec:
               value: /etc/jackdaw/members/keys
             - name: JACKDAW_MEMBER_VERIFY
               value: "on"
-            - name: JACKDAW_KUBERNETES_KEYS_SECRET
-              value: jackdaw-members
             # Without a password, a pod serves only on the nodes of k3d, minikube and kind. On other nodes, it
             # exits until you run `kubectl create configmap jackdaw-open --from-literal=open=true`.
             - name: JACKDAW_OPEN_NODES
@@ -394,8 +578,6 @@ spec:
         - name: member-keys
           secret:
             secretName: jackdaw-members
-            # The first pod creates this secret, before it opens a port.
-            optional: true
             defaultMode: 0440
             items:
               - key: keys

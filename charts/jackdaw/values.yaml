@@ -378,8 +378,8 @@ serviceAccount:
   annotations: {}
 
 rbac:
-  # -- Create the Role in templates/role.yaml and bind it to the service account. If false, you must
-  # grant these permissions yourself. With `helm install`, `discovery: dns` needs none.
+  # -- Create the Roles. If false, you must grant the permissions in templates/role.yaml and create
+  # the secrets yourself. With `helm install`, `discovery: dns` needs no permission.
   create: true
 
 podDisruptionBudget:

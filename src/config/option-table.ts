@@ -66,7 +66,6 @@ export interface Options {
   readonly kubernetesStatefulSet: string | null
   readonly kubernetesServiceLabel: string | null
   readonly kubernetesPrimaryLabel: string | null
-  readonly kubernetesKeysSecret: string | null
   readonly kubernetesPasswordSecret: string | null
   readonly kubernetesNode: string | null
   readonly podUid: string | null
@@ -287,7 +286,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallbackText: 'none',
     doc:
       'File with the member keys, one per line, instead of `memberKeys`. It is reloaded every 2 s, so a mounted secret can change without a restart. ' +
-      'The file may be created later if its directory exists.',
+      'Outside a pod, the file may be created later if its directory exists.',
   },
   memberVerify: {
     type: { kind: 'choice', values: ['on', 'off'] },
@@ -395,17 +394,11 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallbackText: 'none',
     doc: 'A label with the value `true` that every new pod has. The primary of `unshardedDatabases` keeps it on its own pod only, so that a Service can select that pod. Needs `kubernetesServiceLabel`.',
   },
-  kubernetesKeysSecret: {
-    type: DNS_NAME,
-    fallback: null,
-    fallbackText: 'none',
-    doc: 'The secret that is mounted as `memberKeysFile`. If that file is missing, the pod reads the secret, or creates it.',
-  },
   kubernetesPasswordSecret: {
     type: DNS_NAME,
     fallback: null,
     fallbackText: 'none',
-    doc: 'The same for `passwordFile`.',
+    doc: 'The secret that is mounted as `passwordFile`, for `lockOutCheckFile`.',
   },
   kubernetesNode: { type: DNS_NAME, fallback: null, fallbackText: 'none', doc: "This pod's node, for `openNodes`." },
   podUid: {

@@ -237,7 +237,7 @@ function refuseContradictions(options: Options, machine: Machine): void {
   refuseKeys(options)
   refuseTls(options)
   refuseUsers(options)
-  refuseSecrets(options)
+  refusePasswordSecret(options)
   if (options.movingAddress !== null && parseAddress(options.movingAddress) === null)
     throw new ConfigError(`movingAddress is ${options.movingAddress}, but its port must be from 1 to 65535`)
   const { maxValueBytes, maxBodyBytes, maxInputBytes, maxMemoryBytes, outputBufferLimitBytes, drainMs, stopTimeoutMs } =
@@ -338,15 +338,11 @@ function refuseUsers(options: Options): void {
   if (given.length > 1) throw new ConfigError(`${given.slice(0, 2).join(' and ')} are both set: set only one`)
 }
 
-function refuseSecrets(options: Options): void {
-  for (const [secret, file] of [
-    ['kubernetesKeysSecret', 'memberKeysFile'],
-    ['kubernetesPasswordSecret', 'passwordFile'],
-  ] as const) {
-    const missing = ([file, 'kubernetesNamespace', 'kubernetesStatefulSet'] as const).find((name) => !options[name])
-    if (options[secret] !== null && missing !== undefined)
-      throw new ConfigError(`${secret} is set, but ${missing} is not`)
-  }
+function refusePasswordSecret(options: Options): void {
+  const needed = ['passwordFile', 'kubernetesNamespace', 'kubernetesStatefulSet'] as const
+  const missing = needed.find((name) => !options[name])
+  if (options.kubernetesPasswordSecret !== null && missing !== undefined)
+    throw new ConfigError(`kubernetesPasswordSecret is set, but ${missing} is not`)
 }
 
 function refuseEqualPorts(options: Options): void {

@@ -1,6 +1,6 @@
 /**
  * The calls to the Kubernetes API that a member needs: listing a page of objects, watching for
- * changes, and patching or applying an object. Discovery needs permission to `list` and `watch`
+ * changes, and patching an object. Discovery needs permission to `list` and `watch`
  * pods and StatefulSets of one namespace. Only the Service label needs to `patch` pods.
  *
  * kubernetes.ts implements it. Timeouts are up to the callers. Callbacks come in a later turn of
@@ -74,9 +74,4 @@ export interface ApiSource {
   watch(collection: ApiCollection, resourceVersion: string, timeoutSeconds: number, handlers: WatchHandlers): ApiCall
   /** Applies a JSON merge patch (RFC 7386) to the object at `path`. Calls `done` once. */
   patch(path: string, patch: object, done: (failure: ApiFailure | null) => void): ApiCall
-  /**
-   * Creates the object at `path`, or adds its fields, with server-side apply. Fails with status 409
-   * if another manager has given one of the fields a different value. Calls `done` once.
-   */
-  apply(path: string, object: object, manager: string, done: (failure: ApiFailure | null) => void): ApiCall
 }

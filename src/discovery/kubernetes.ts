@@ -271,15 +271,7 @@ class ClientSource implements ApiSource {
 
   patch(path: string, patch: object, done: (failure: ApiFailure | null) => void): ApiCall {
     const call = new Call(done)
-    void this.#send(this.#url({ path }), call, () => call.end(null), { type: 'merge-patch+json', body: patch })
-    return call
-  }
-
-  apply(path: string, object: object, manager: string, done: (failure: ApiFailure | null) => void): ApiCall {
-    const url = this.#url({ path })
-    url.searchParams.set('fieldManager', manager)
-    const call = new Call(done)
-    void this.#send(url, call, () => call.end(null), { type: 'apply-patch+yaml', body: object })
+    void this.#send(this.#url({ path }), call, () => call.end(null), patch)
     return call
   }
 
@@ -291,20 +283,20 @@ class ClientSource implements ApiSource {
   }
 
   /**
-   * Sends a GET, or a PATCH if there is a `patch`. Calls `accept` for a response with status 200
-   * or 201, and ends the call otherwise.
+   * Sends a GET, or a PATCH if there is a `patch`. Calls `accept` for a response with status 200,
+   * and ends the call otherwise.
    */
   async #send(
     url: URL,
     call: Call<ApiFailure>,
     accept: (response: http.IncomingMessage) => void,
-    patch?: { readonly type: string; readonly body: object },
+    patch?: object,
   ): Promise<void> {
     const headers = { accept: 'application/json' }
     const options: https.RequestOptions =
       patch === undefined
         ? { headers }
-        : { method: 'PATCH', headers: { ...headers, 'content-type': `application/${patch.type}` } }
+        : { method: 'PATCH', headers: { ...headers, 'content-type': 'application/merge-patch+json' } }
     try {
       await this.#config.applyToHTTPSOptions(options)
       if (call.over) return
@@ -312,13 +304,13 @@ class ClientSource implements ApiSource {
       // after the cluster has rotated it.
       options.agent = false
       const request = (url.protocol === 'https:' ? https : http).request(url, options)
-      request.end(JSON.stringify(patch?.body))
+      request.end(JSON.stringify(patch))
       call.request = request
       request.on('error', (error) => call.end({ status: 0, message: error.message }))
       request.on('socket', (socket) => socket.setKeepAlive(true, KEEP_ALIVE_MS))
       request.on('response', (response) => {
         if (call.over) return
-        if (response.statusCode === 200 || response.statusCode === 201) accept(response)
+        if (response.statusCode === 200) accept(response)
         else readBody(response, MAX_REFUSAL_BYTES, call, (body) => call.end(readRefusal(response, body)))
       })
     } catch (error) {

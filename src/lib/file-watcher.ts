@@ -25,8 +25,6 @@ export interface WatchedFiles<T> {
   readonly paths: readonly string[]
   /** If set, a missing file counts as an empty one, as for an optional Secret. */
   readonly isOptional?: boolean
-  /** The content of a missing file until it first exists, as for a Secret that is being mounted. */
-  readonly standIn?: string | undefined
   /**
    * Parses the contents of the files, which are given in the order of `paths`. Throws if they are
    * invalid. The error message is logged, so it must not contain secrets.
@@ -53,13 +51,7 @@ interface FileState {
  */
 export async function watchFiles<T>(files: WatchedFiles<T>, clock: Clock, logger: Logger): Promise<T> {
   const { name, paths, isOptional = false, parse, changed } = files
-  let { standIn } = files
-  const readOne = async (path: string): Promise<FileState> => {
-    const state = await readState(path, isOptional || standIn !== undefined)
-    if (state.identity !== '') standIn = undefined
-    return standIn === undefined ? state : { ...state, content: Buffer.from(standIn) }
-  }
-  const read = (): Promise<FileState[]> => Promise.all(paths.map(readOne))
+  const read = (): Promise<FileState[]> => Promise.all(paths.map((path) => readState(path, isOptional)))
   /**
    * The state of each file when it was last seen fully written, as opposed to half written. Its
    * content may still be invalid.

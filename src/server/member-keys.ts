@@ -2,11 +2,9 @@
  * Member keys: the secret that all members share. It signs gossip and authenticates both ends of
  * the streams between members.
  *
- * The file with the keys may appear while the members are already running, because it can be an
- * optional Kubernetes Secret. Each pod gets the file at a different time. So a running member
- * starts to use the keys at once, but accepts members without keys for five more minutes. A member
- * that starts with keys accepts them only until the time that a comment in the file names.
- * `key-rotation.ts` handles later changes of the file.
+ * Outside a pod, the file with the keys may appear while the members are already running, for each
+ * at a different time. So a running member starts to use the keys at once, but accepts members
+ * without keys for five more minutes. `key-rotation.ts` handles later changes of the file.
  */
 import { stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -22,7 +20,6 @@ import { type MemberCertificate, StreamSecurity } from '../transport/stream-secu
 import { KeyRotation, SPREAD_MS } from './key-rotation.ts'
 
 const NO_KEYS = 'there is no member key yet, so anyone who can reach the member ports can read and change all keys'
-const KEYLESS_UNTIL = '# Members without a key are accepted until '
 
 /** Whether gossip and streams without a key are rejected. */
 export type MemberVerify = 'on' | 'off'
@@ -30,13 +27,15 @@ export type MemberVerify = 'on' | 'off'
 export interface MemberKeysOptions {
   readonly memberKeys: SecretKeys | null
   /**
-   * A file with the keys, instead of `memberKeys`. The file may be missing if its folder exists.
+   * A file with the keys, instead of `memberKeys`. Outside a pod, the file may be missing if its
+   * folder exists.
    */
   readonly memberKeysFile: string | null
   readonly memberVerify: MemberVerify
   /** A folder with certificates that authenticate the streams, instead of the member keys. */
   readonly memberCertificates: string | null
   readonly clusterId: string
+  readonly podUid: string | null
 }
 
 /**
@@ -55,21 +54,6 @@ export function hostForMembers(options: Options, hasKeys: boolean): string {
   )
 }
 
-/**
- * Returns the file with the first key of a cluster. `keylessAtMs` is the present time if members
- * without a key may be running, which must be accepted until they have the file too.
- */
-export function firstKeyFile(key: Buffer, keylessAtMs: number | null): string {
-  const comment = keylessAtMs === null ? '' : `${KEYLESS_UNTIL}${new Date(keylessAtMs + SPREAD_MS).toISOString()}\n`
-  return `${key.toString('base64')}\n${comment}`
-}
-
-/** Returns for how long a file still accepts members without a key: at most `SPREAD_MS`. */
-function keylessMs(content: string, nowMs: number): number {
-  const untilMs = Date.parse(content.split(KEYLESS_UNTIL)[1]?.split(/\s/)[0] ?? '')
-  return Math.max(0, Math.min(untilMs - nowMs || 0, SPREAD_MS))
-}
-
 export class MemberKeys {
   readonly gossip: KeyRing
   readonly streams: StreamSecurity
@@ -81,23 +65,20 @@ export class MemberKeys {
 
   /**
    * Reads the keys and certificates, and reloads their files whenever they change. Rejects if a
-   * file cannot be read. `standIn` is the content of `memberKeysFile` until that file exists.
+   * file cannot be read.
    */
-  static async open(options: MemberKeysOptions, clock: Clock, logger: Logger, standIn?: string): Promise<MemberKeys> {
-    const { memberKeys, memberKeysFile, memberVerify, memberCertificates, clusterId } = options
+  static async open(options: MemberKeysOptions, clock: Clock, logger: Logger): Promise<MemberKeys> {
+    const { memberKeys, memberKeysFile, memberVerify, memberCertificates, clusterId, podUid } = options
     let keys = memberKeys
-    let verifyInMs = 0
     if (memberKeysFile !== null) {
       let rotation: KeyRotation | undefined
+      const isOptional = podUid === null && (await stat(dirname(memberKeysFile)).catch(() => null)) !== null
       const file = {
         name: 'member keys',
         paths: [memberKeysFile],
-        isOptional: (await stat(dirname(memberKeysFile)).catch(() => null)) !== null,
-        standIn,
-        parse: ([content = '']: readonly string[]) => {
-          if (keys === null) verifyInMs = keylessMs(content, clock.wallMs())
-          return content === '' && keys === null ? null : SecretKeys.parseFile(content)
-        },
+        isOptional,
+        parse: ([content = '']: readonly string[]) =>
+          isOptional && content === '' && keys === null ? null : SecretKeys.parseFile(content),
         changed: (changed: SecretKeys | null) => {
           if (changed === null) return
           if (keys === null) clock.after(SPREAD_MS, () => own.#verify(memberVerify))
@@ -124,10 +105,7 @@ export class MemberKeys {
       certificate = await watchFiles(files, clock, logger)
     }
     const own = new MemberKeys(keys, certificate)
-    if (verifyInMs > 0) {
-      logger.info({ verifyInMs }, 'the member key is new: members without it are accepted until they have it too')
-      clock.after(verifyInMs, () => own.#verify(memberVerify))
-    } else if (keys !== null) own.#verify(memberVerify)
+    if (keys !== null) own.#verify(memberVerify)
     return own
   }
 

@@ -24,14 +24,9 @@ type UserOptions = Pick<
 
 /**
  * Creates the access control from the options. Rejects if the ACL file or the password file cannot
- * be read or has an error. `standIn` is the content of that file until it exists.
+ * be read or has an error.
  */
-export async function openAccess(
-  options: UserOptions,
-  clock: Clock,
-  logger: Logger,
-  standIn?: string,
-): Promise<AccessControl> {
+export async function openAccess(options: UserOptions, clock: Clock, logger: Logger): Promise<AccessControl> {
   const { aclFile, passwordFile, password, protectedMode, allowedHosts } = options
   const commands = new CommandIndex(commandPermissions(COMMANDS))
   const path = aclFile ?? passwordFile
@@ -58,7 +53,6 @@ export async function openAccess(
   const file = {
     name: 'users',
     paths: [path],
-    standIn,
     parse: ([text = '']: readonly string[]) => parse(text),
     changed: (users: readonly User[]) => access.replace(users),
   }

@@ -80,7 +80,7 @@ test('the manifest has no pod of helm test', () => {
 })
 
 test('the grace period is the sum of preStop, the stop timeout, five seconds and the wait for other pods', () => {
-  const number = (pattern: RegExp) => Number(pattern.exec(manifest)?.[1])
+  const number = (pattern: RegExp) => Number(pattern.exec(manifest.slice(manifest.indexOf('kind: StatefulSet')))?.[1])
   const pause = number(/sleep:\n +seconds: (\d+)/)
   const stop = number(/JACKDAW_STOP_TIMEOUT_MS\n +value: "(\d+)"/) / 1000
   assert.is(number(/terminationGracePeriodSeconds: (\d+)/), pause + stop + 5 + 120)

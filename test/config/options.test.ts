@@ -40,7 +40,6 @@ test('all options have defaults', () => {
     openNodes: null,
     openAnywhere: 'false',
     lockOutCheckFile: null,
-    kubernetesKeysSecret: null,
     kubernetesPasswordSecret: null,
     kubernetesNode: null,
     name: 'jackdaw-0',

@@ -106,7 +106,6 @@ class Api implements Kubernetes {
         this.#watches.set(last(path), handlers)
         return later(handlers.opened)
       },
-      apply: () => assert.unreachable('discovery creates nothing') as never,
       patch: (path, patch, done) =>
         later(() => {
           const [sent, { metadata }] = [(patch as PodObject).metadata, this.#pods.get(last(path)) as PodObject]

@@ -74,7 +74,6 @@ class World {
     return {
       list: (...call) => source.list(...call),
       patch: (...call) => source.patch(...call),
-      apply: (...call) => source.apply(...call),
       watch: (collection, resourceVersion, timeoutSeconds, handlers) => {
         this.#accepted.set(collection.path, false)
         return source.watch(collection, resourceVersion, timeoutSeconds, {

@@ -32,7 +32,7 @@ export class Kube {
     this.namespace = namespace
     this.name = release.includes('jackdaw') ? release : `${release}-jackdaw`
     this.selector = `app.kubernetes.io/name=jackdaw,app.kubernetes.io/instance=${release}`
-    this.#manifest = readFileSync(MANIFEST, 'utf8').replace('image: "jackdaw:dev"', `image: "${image}"`)
+    this.#manifest = readFileSync(MANIFEST, 'utf8').replaceAll('image: "jackdaw:dev"', `image: "${image}"`)
   }
 
   kubectl(args: readonly string[], options: CommandOptions = {}): Promise<string> {

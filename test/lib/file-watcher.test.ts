@@ -1,7 +1,7 @@
 /** Reloading of configuration files. The clock is virtual, the files are real. */
 import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { watchFiles } from '../../src/lib/file-watcher.ts'
@@ -120,29 +120,5 @@ test('files that are invalid, missing or too long at the start are an error', as
 })
 
 test.after(() => rmSync(folder, { recursive: true }))
-
-test('a stand-in holds until the file exists, and does not return when the file is removed', async () => {
-  const clock = new FakeClock()
-  const path = join(mkdtempSync(join(tmpdir(), 'jackdaw-files-')), 'password')
-  const values: string[] = []
-  const check = async (): Promise<void> => {
-    clock.advance(2_000)
-    await until(() => clock.pending > 0, 'the file to be read')
-  }
-  const file = {
-    name: 'users',
-    paths: [path],
-    standIn: 'first',
-    parse: String,
-    changed: (value: string) => values.push(value),
-  }
-  values.push(await watchFiles(file, clock, SILENT))
-  await check()
-  writeFileSync(path, 'second')
-  await check()
-  rmSync(dirname(path), { recursive: true })
-  await check()
-  assert.equal(values, ['first', 'second'])
-})
 
 test.run()

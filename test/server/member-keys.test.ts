@@ -1,5 +1,6 @@
 /** Member keys from the options or a file that appears later. The clock is virtual. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { rejects } from 'node:assert/strict'
+import { mkdtempDisposableSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
@@ -8,7 +9,7 @@ import { readOptions } from '../../src/config/options.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SecretKeys } from '../../src/lib/secret-keys.ts'
 import { KeyRing } from '../../src/membership/index.ts'
-import { firstKeyFile, hostForMembers, MemberKeys, type MemberVerify } from '../../src/server/member-keys.ts'
+import { hostForMembers, MemberKeys, type MemberVerify } from '../../src/server/member-keys.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { until } from '../support/until.ts'
 
@@ -16,7 +17,7 @@ const test = suite('member keys')
 
 const KEY = Buffer.alloc(32, 1).toString('base64')
 
-const PLAIN = { memberCertificates: null, clusterId: 'flock' }
+const PLAIN = { memberCertificates: null, clusterId: 'flock', podUid: null }
 
 const strictness = ({ gossip, streams }: MemberKeys): readonly boolean[] => [gossip.verifies, streams.required]
 
@@ -59,22 +60,16 @@ test('keys that appear while the member runs are used at once, and required five
   rmSync(folder, { recursive: true })
 })
 
-test('a member that starts with the first key accepts members without it only until the time in the file', async () => {
-  const strictAfter = async (keylessAgoMs: number | null, ...stepsMs: number[]): Promise<boolean[]> => {
-    const clock = new FakeClock()
-    const file = firstKeyFile(Buffer.alloc(32, 1), keylessAgoMs === null ? null : clock.wallMs() - keylessAgoMs)
-    const options = { memberKeys: null, memberKeysFile: '/not/mounted', memberVerify: 'on', ...PLAIN } as const
-    const keys = await MemberKeys.open(options, clock, SILENT, file)
-    assert.ok(keys.gossip.hasKeys)
-    return stepsMs.map((ms) => {
-      clock.advance(ms)
-      return strictness(keys).every(Boolean)
-    })
-  }
-  assert.equal(await strictAfter(null, 0), [true], 'a new cluster')
-  assert.equal(await strictAfter(100_000, 0, 199_000, 1_000), [false, false, true])
-  assert.equal(await strictAfter(300_000, 0), [true], 'a later start')
-  assert.equal(await strictAfter(-86_400_000, 299_000, 1_000), [false, true], 'a wrong clock')
+test('a pod does not start without a key, and requires it at once, whatever a comment says', async () => {
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'jackdaw-keys-'))
+  const memberKeysFile = join(folder.path, 'keys')
+  const options = { ...PLAIN, memberKeys: null, memberKeysFile, memberVerify: 'on', podUid: 'a1' } as const
+  const open = (): Promise<MemberKeys> => MemberKeys.open(options, new FakeClock(), SILENT)
+  await rejects(open(), /ENOENT/)
+  writeFileSync(memberKeysFile, '')
+  await rejects(open(), /there are 0 keys/)
+  writeFileSync(memberKeysFile, `${KEY}\n# Members without a key are accepted until 2099-01-01T00:00:00.000Z\n`)
+  assert.equal(strictness(await open()), [true, true])
 })
 
 test('a member whose key file is replaced accepts the old key for ten minutes', async () => {

@@ -93,20 +93,13 @@
 - name: JACKDAW_CLI_USER
   value: {{ quote . }}
 {{- end }}
-{{- $ofPods := include "jackdaw.secretsOfPods" . | fromYaml }}
-{{- with get $ofPods "keys" }}
-- name: JACKDAW_KUBERNETES_KEYS_SECRET
-  value: {{ . }}
-{{- end }}
-{{- with get $ofPods "password" }}
+{{- if include "jackdaw.podsCheckLockOut" . }}
 - name: JACKDAW_KUBERNETES_PASSWORD_SECRET
-  value: {{ . }}
-{{- if (include "jackdaw.authSecret" $ | fromYaml).isDefault }}
+  value: {{ (include "jackdaw.authSecret" . | fromYaml).name }}
 # The update of a release without this password stops at its first pod, until auth.enabled is set.
 # /dev/shm outlives a container, and unlike an emptyDir it does not block a drain.
 - name: JACKDAW_LOCK_OUT_CHECK_FILE
   value: /dev/shm/jackdaw-lock-out-checked
-{{- end }}
 {{- end }}
 {{- if .Values.auth.localOnly }}
 # Without a password, a pod serves only on the nodes of k3d, minikube and kind. On other nodes, it

@@ -73,15 +73,7 @@ spec:
         - port: 53
           protocol: UDP
     {{- if include "jackdaw.usesApi" $ }}
-    # The API server. Some network plugins check the port of its Service, others the port of its
-    # endpoints.
-    - ports:
-        - port: 443
-        - port: 6443
-      {{- with .apiServer }}
-      to:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+    {{- include "jackdaw.apiEgress" $ | nindent 4 }}
     {{- end }}
     {{- with .extra }}
     {{- toYaml . | nindent 4 }}

@@ -5,13 +5,8 @@ metadata:
   name: {{ include "jackdaw.fullname" . }}
   {{- include "jackdaw.metadata" (dict "root" .) | nindent 2 }}
 rules:
-  {{- with include "jackdaw.secretsOfPods" . | fromYaml }}
-  # The first pod creates the secrets, so that no later apply can change them. It must know what the
-  # earlier pods of a rolling update require.
-  - apiGroups: [""]
-    resources: [secrets]
-    verbs: [list, create, patch]
-    resourceNames: [{{ values . | sortAlpha | join ", " }}]
+  {{- if include "jackdaw.podsCheckLockOut" . }}
+  # A new pod checks whether the earlier pods of a rolling update require the password.
   - apiGroups: [""]
     resources: [pods]
     verbs: [list]

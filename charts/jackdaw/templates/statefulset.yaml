@@ -203,15 +203,10 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       volumes:
-        {{- $ofPods := include "jackdaw.secretsOfPods" . | fromYaml }}
         {{- with include "jackdaw.memberSecret" . | fromYaml }}
         - name: member-keys
           secret:
             secretName: {{ .name }}
-            {{- if hasKey $ofPods "keys" }}
-            # The first pod creates this secret, before it opens a port.
-            optional: true
-            {{- end }}
             defaultMode: 0440
             items:
               - key: {{ .key }}
@@ -221,9 +216,6 @@ spec:
         - name: auth
           secret:
             secretName: {{ .name }}
-            {{- if hasKey $ofPods "password" }}
-            optional: true
-            {{- end }}
             defaultMode: 0440
             items:
               - key: {{ .key | quote }}

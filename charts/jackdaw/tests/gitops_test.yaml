@@ -5,29 +5,29 @@ release:
   name: jackdaw
   namespace: caches
 tests:
-  - it: lets the pods create the key and the password, and stops the update of an open release
+  - it: lets the pods wait for their secrets, and stops the update of an open release
     asserts:
-      - contains: { path: &env "spec.template.spec.containers[0].env", content: { name: JACKDAW_KUBERNETES_KEYS_SECRET, value: jackdaw-members } }
-      - contains: { path: *env, content: { name: JACKDAW_KUBERNETES_PASSWORD_SECRET, value: jackdaw-auth } }
+      - contains: { path: &env "spec.template.spec.containers[0].env", content: { name: JACKDAW_KUBERNETES_PASSWORD_SECRET, value: jackdaw-auth } }
       - contains: { path: *env, content: { name: JACKDAW_PASSWORD_FILE, value: /etc/jackdaw/auth/password } }
       - contains: { path: *env, content: { name: JACKDAW_LOCK_OUT_CHECK_FILE, value: /dev/shm/jackdaw-lock-out-checked } }
-      - equal: { path: "spec.template.spec.volumes[0].secret.optional", value: true }
-      - equal: { path: "spec.template.spec.volumes[1].secret.optional", value: true }
+      - notExists: { path: "spec.template.spec.volumes[0].secret.optional" }
+      - notExists: { path: "spec.template.spec.volumes[1].secret.optional" }
   - it: goes on with that update if a value asks for the password
     set: { auth.enabled: true }
     asserts:
       - notContains: { path: *env, content: { name: JACKDAW_LOCK_OUT_CHECK_FILE }, any: true }
-  - it: gives the pods a token for the secrets, also with discovery by DNS
+  - it: gives the pods a token for that check, also with discovery by DNS
     set: { discovery: dns }
     asserts:
       - equal: { path: spec.template.spec.automountServiceAccountToken, value: true }
-  - it: lets the pods create no secret that a value names
-    set: { auth.existingSecret: "{{ .Release.Name }}-login", members.existingSecret: keys }
+  - it: gives the pods no token if they have nothing to check
+    set: { discovery: dns, auth.enabled: true }
+    asserts:
+      - equal: { path: spec.template.spec.automountServiceAccountToken, value: false }
+  - it: mounts a secret that a value names
+    set: { auth.existingSecret: "{{ .Release.Name }}-login" }
     asserts:
       - equal: { path: "spec.template.spec.volumes[1].secret.secretName", value: jackdaw-login }
-      - notExists: { path: "spec.template.spec.volumes[0].secret.optional" }
-      - notExists: { path: "spec.template.spec.volumes[1].secret.optional" }
-      - notContains: { path: *env, content: { name: JACKDAW_KUBERNETES_KEYS_SECRET }, any: true }
       - notContains: { path: *env, content: { name: JACKDAW_KUBERNETES_PASSWORD_SECRET }, any: true }
   - it: makes a label of a version with a revision
     chart: { version: 1.2.3+0a1b2c3d4e5f }

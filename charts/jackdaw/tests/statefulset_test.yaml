@@ -270,13 +270,13 @@ tests:
           content:
             name: JACKDAW_IDLE_TIMEOUT_MS
             value: "86400000"
-  - it: mounts the secret of the chart, which may be missing
+  - it: mounts the secret of the chart, without which no pod starts
     asserts:
       - contains:
           path: spec.template.spec.volumes
           content:
             name: member-keys
-            secret: { secretName: jackdaw-members, optional: true, defaultMode: 0440, items: [{ key: keys, path: keys }] }
+            secret: { secretName: jackdaw-members, defaultMode: 0440, items: [{ key: keys, path: keys }] }
       - contains: { path: "spec.template.spec.containers[0].env", content: { name: JACKDAW_MEMBER_VERIFY, value: "on" } }
   - it: mounts the whole existing secret with member keys, so that it is updated
     set:

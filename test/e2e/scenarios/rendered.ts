@@ -143,7 +143,7 @@ async function inRendered({ settings }: Context, event: (release: Release) => Pr
 
 /** Without a host name, the Ingress would take the requests of the other scenarios. */
 function manifestOf(path: string, image: string, { host }: Release): string {
-  const manifest = readFileSync(path, 'utf8').replace('image: "jackdaw:dev"', `image: "${image}"`)
+  const manifest = readFileSync(path, 'utf8').replaceAll('image: "jackdaw:dev"', `image: "${image}"`)
   return manifest.replace('    - http:', `    - host: ${host}\n      http:`)
 }
 
