@@ -85,7 +85,7 @@ async function commandLine(host, ...args) {
 }
 
 async function text(url, init) {
-  // While the password changes, the secret has one on each line.
+  // The secret can have a password on each line.
   const [password] = JACKDAW_PASSWORD.trim().split(/\r?\n/)
   const headers = password === '' ? {} : { authorization: `Basic ${Buffer.from(`default:${password}`).toString('base64')}` }
   const response = await fetch(url, { ...init, headers, signal: AbortSignal.timeout(10_000) }).catch((error) => {

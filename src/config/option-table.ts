@@ -95,6 +95,7 @@ export interface Options {
   readonly stopTimeoutMs: number
   readonly aclFile: string | null
   readonly passwordFile: string | null
+  readonly otherPasswordFile: string | null
   readonly password: Password | null
   readonly protectedMode: 'on' | 'off'
   readonly openNodes: string | null
@@ -628,7 +629,13 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: FILE,
     fallback: null,
     fallbackText: 'none',
-    doc: 'File with the password of the `default` user, instead of `aclFile`. Each non-empty line is a valid password, so the file can hold a new and an old one. It is reloaded every 2 s.',
+    doc: 'File with the password of the `default` user, instead of `aclFile`. Each non-empty line is a valid password. It is reloaded every 2 s.',
+  },
+  otherPasswordFile: {
+    type: FILE,
+    fallback: null,
+    fallbackText: 'none',
+    doc: 'Like `passwordFile`, for a second password during a change. It may be missing.',
   },
   password: {
     type: { kind: 'password' },

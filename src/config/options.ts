@@ -336,6 +336,8 @@ function refuseTls(options: Options): void {
 function refuseUsers(options: Options): void {
   const given = (['aclFile', 'passwordFile', 'password'] as const).filter((name) => options[name] !== null)
   if (given.length > 1) throw new ConfigError(`${given.slice(0, 2).join(' and ')} are both set: set only one`)
+  if (options.otherPasswordFile !== null && options.passwordFile === null)
+    throw new ConfigError('otherPasswordFile is set, but passwordFile is not')
 }
 
 function refusePasswordSecret(options: Options): void {

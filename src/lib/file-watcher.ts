@@ -16,6 +16,7 @@ import type { Logger } from './logger.ts'
 
 const CHECK_MS = 2_000
 const MAX_FILE_BYTES = 1024 * 1024
+const MAX_PASSES = 10
 const LINE_FEED = 0x0a
 
 export interface WatchedFiles<T> {
@@ -23,8 +24,8 @@ export interface WatchedFiles<T> {
   readonly name: string
   /** The files from which one value is parsed together, such as a certificate and its key. */
   readonly paths: readonly string[]
-  /** If set, a missing file counts as an empty one, as for an optional Secret. */
-  readonly isOptional?: boolean
+  /** The paths whose missing file counts as an empty one, as for an optional key of a Secret. */
+  readonly optional?: readonly string[]
   /**
    * Parses the contents of the files, which are given in the order of `paths`. Throws if they are
    * invalid. The error message is logged, so it must not contain secrets.
@@ -50,8 +51,8 @@ interface FileState {
  * the first reading. A file may have up to 1 MiB of UTF-8.
  */
 export async function watchFiles<T>(files: WatchedFiles<T>, clock: Clock, logger: Logger): Promise<T> {
-  const { name, paths, isOptional = false, parse, changed } = files
-  const read = (): Promise<FileState[]> => Promise.all(paths.map((path) => readState(path, isOptional)))
+  const { name, paths, optional = [], parse, changed } = files
+  const read = (): Promise<FileState[]> => readStates(paths, optional)
   /**
    * The state of each file when it was last seen fully written, as opposed to half written. Its
    * content may still be invalid.
@@ -96,9 +97,23 @@ function textOf({ path, content }: FileState): string {
   return decodeConfig(content, path)
 }
 
-/** Reads a text file. Rejects if it has more than 1 MiB, or is not UTF-8. */
-export async function readFileBounded(path: string): Promise<string> {
-  return textOf(await readState(path, false))
+/** Reads the files once. Rejects if one has more than 1 MiB, or is not UTF-8. */
+export async function readFiles(paths: readonly string[], optional: readonly string[]): Promise<string[]> {
+  return (await readStates(paths, optional)).map(textOf)
+}
+
+/**
+ * The kubelet replaces all files of a volume at once, but can do so between two reads. So several
+ * files are read until two passes find the same versions.
+ */
+async function readStates(paths: readonly string[], optional: readonly string[]): Promise<FileState[]> {
+  let before: FileState[] = []
+  for (let pass = 1; ; pass++) {
+    const states = await Promise.all(paths.map((path) => readState(path, optional.includes(path))))
+    if (paths.length === 1 || states.every(({ identity }, i) => identity === before[i]?.identity)) return states
+    if (pass === MAX_PASSES) throw new Error(`${paths.join(' and ')} keep changing`)
+    before = states
+  }
 }
 
 async function readState(path: string, isOptional: boolean): Promise<FileState> {

@@ -76,7 +76,7 @@ export class MemberKeys {
       const file = {
         name: 'member keys',
         paths: [memberKeysFile],
-        isOptional,
+        optional: isOptional ? [memberKeysFile] : [],
         parse: ([content = '']: readonly string[]) =>
           isOptional && content === '' && keys === null ? null : SecretKeys.parseFile(content),
         changed: (changed: SecretKeys | null) => {

@@ -5,7 +5,7 @@
 import { AccessControl, type AccessControlOptions, CommandIndex, parseUsers, type User } from '../access/index.ts'
 import type { Options } from '../config/index.ts'
 import type { Clock } from '../lib/clock.ts'
-import { readFileBounded, watchFiles } from '../lib/file-watcher.ts'
+import { readFiles, watchFiles } from '../lib/file-watcher.ts'
 import type { Logger } from '../lib/logger.ts'
 import { passwordsIn } from '../lib/secret-keys.ts'
 import { COMMANDS, commandPermissions } from '../protocols/resp/index.ts'
@@ -14,6 +14,7 @@ type UserOptions = Pick<
   Options,
   | 'aclFile'
   | 'passwordFile'
+  | 'otherPasswordFile'
   | 'password'
   | 'protectedMode'
   | 'allowedHosts'
@@ -27,19 +28,21 @@ type UserOptions = Pick<
  * be read or has an error.
  */
 export async function openAccess(options: UserOptions, clock: Clock, logger: Logger): Promise<AccessControl> {
-  const { aclFile, passwordFile, password, protectedMode, allowedHosts } = options
+  const { aclFile, passwordFile, otherPasswordFile, password, protectedMode, allowedHosts } = options
   const commands = new CommandIndex(commandPermissions(COMMANDS))
   const path = aclFile ?? passwordFile
-  const parse = (text: string): readonly User[] => {
+  const optional = otherPasswordFile === null ? [] : [otherPasswordFile]
+  const paths = path === null ? [] : [path, ...optional]
+  const parse = ([text = '', other = '']: readonly string[]): readonly User[] => {
     try {
-      return parseUsers(aclFile === null ? defaultUserWith(text) : text, commands, (warning) =>
+      return parseUsers(aclFile === null ? defaultUserWith(text, other) : text, commands, (warning) =>
         logger.warn({ file: path }, warning),
       )
     } catch (error) {
-      throw new RangeError(`${path ?? 'password'}: ${(error as Error).message}`)
+      throw new RangeError(`${(other === '' ? path : paths.join(' or ')) ?? 'password'}: ${(error as Error).message}`)
     }
   }
-  const read = path === null ? undefined : async (): Promise<readonly User[]> => parse(await readFileBounded(path))
+  const read = path === null ? undefined : async (): Promise<readonly User[]> => parse(await readFiles(paths, optional))
   const access = new AccessControl({
     commands,
     clock,
@@ -48,14 +51,9 @@ export async function openAccess(options: UserOptions, clock: Clock, logger: Log
     allowedHosts: [...allowedHosts.split(','), ...serviceHosts(options)],
     read,
   } satisfies Required<AccessControlOptions>)
-  if (password !== null) access.replace(parse(password.text))
+  if (password !== null) access.replace(parse([password.text]))
   if (path === null) return access
-  const file = {
-    name: 'users',
-    paths: [path],
-    parse: ([text = '']: readonly string[]) => parse(text),
-    changed: (users: readonly User[]) => access.replace(users),
-  }
+  const file = { name: 'users', paths, optional, parse, changed: (users: readonly User[]) => access.replace(users) }
   access.replace(await watchFiles(file, clock, logger))
   return access
 }
@@ -70,10 +68,14 @@ function serviceHosts({ discovery, kubernetesStatefulSet, kubernetesNamespace }:
   return [kubernetesStatefulSet, service, `${service}.cluster.local`]
 }
 
-/** Returns an ACL file that gives the default user the passwords in `text`, one on each line. */
-function defaultUserWith(text: string): string {
-  const passwords = passwordsIn(text)
-  if (passwords.length === 0 || passwords.some((password) => /\s/.test(password)))
+/**
+ * Returns an ACL file that gives the default user the passwords of both texts, one on each line.
+ * Only `other` may be empty.
+ */
+function defaultUserWith(text: string, other: string): string {
+  const own = passwordsIn(text)
+  const passwords = [...own, ...passwordsIn(other)]
+  if (own.length === 0 || passwords.some((password) => /\s/.test(password)))
     throw new RangeError('the password is empty or contains whitespace')
   return `user default on ${passwords.map((password) => `>${password}`).join(' ')} ~* &* +@all`
 }

@@ -101,6 +101,7 @@ test('all options have defaults', () => {
     stopTimeoutMs: 35_000,
     aclFile: null,
     passwordFile: null,
+    otherPasswordFile: null,
     password: null,
     protectedMode: 'on',
     logLevel: 'info',
@@ -442,6 +443,14 @@ test('a store has ack=local only if it is configured for one member', () => {
 test('the error of a port that is in use names its option', () => {
   assert.match(portAdvice(new Error('bind EADDRINUSE 127.0.0.1:7946'), read()), /may be running.*--gossip-port$/)
   assert.is(portAdvice(new Error('bind EACCES 127.0.0.1:7946'), read()), '')
+})
+
+test('another password needs a password file', () => {
+  const flag = '--other-password-file=other'
+  assert.throws(
+    () => readOptions([flag, '--acl-file=users'], {}, MACHINE),
+    /otherPasswordFile is set, but passwordFile/,
+  )
 })
 
 test.run()

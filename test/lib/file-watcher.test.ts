@@ -1,10 +1,13 @@
 /** Reloading of configuration files. The clock is virtual, the files are real. */
 import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import promises from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { mock } from 'node:test'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { watchFiles } from '../../src/lib/file-watcher.ts'
+import { readFiles, watchFiles } from '../../src/lib/file-watcher.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { until } from '../support/until.ts'
@@ -105,6 +108,23 @@ test('a file without a line end is used if it has replaced the old one, also as 
   writeFileSync(paths[0], 'moved')
   renameSync(paths[0], path)
   assert.equal([await check(), await check()], ['moved', 'moved'])
+})
+
+test('files that the kubelet replaces between two reads are read again', async () => {
+  for (const version of ['old', 'new']) {
+    mkdirSync(join(folder, version))
+    for (const name of ['a', 'b']) writeFileSync(join(folder, version, name), version)
+  }
+  let calls = 0
+  const realpath = mock.method(promises, 'realpath', async (path: string) =>
+    path.replace(folder, join(folder, calls++ === 0 ? 'old' : 'new')),
+  )
+  syncBuiltinESMExports()
+  const contents = await readFiles(paths, []).finally(() => {
+    realpath.mock.restore()
+    syncBuiltinESMExports()
+  })
+  assert.equal(contents, ['new', 'new'])
 })
 
 test('files that are invalid, missing or too long at the start are an error', async () => {

@@ -1,4 +1,5 @@
 /** Users from files: changes take effect without a restart, and a bad line changes nothing. */
+import { rejects } from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -18,6 +19,7 @@ const NOTHING = {
   allowedHosts: '',
   aclFile: null,
   passwordFile: null,
+  otherPasswordFile: null,
   password: null,
   protectedMode: 'off',
   discovery: 'none',
@@ -78,6 +80,32 @@ test('each line of the password file is a password, unless it is empty', async (
   const access = await openAccess({ ...NOTHING, passwordFile: path }, new FakeClock(), SILENT)
   const valid = ['new', 'old', '', ' '].filter((password) => access.login('default', Buffer.from(password)) !== null)
   assert.equal(valid, ['new', 'old'])
+})
+
+test('the other password is valid while its file exists, and does not replace the first', async () => {
+  const options = { ...NOTHING, passwordFile: path, otherPasswordFile: join(folder, 'other') }
+  const clock = new FakeClock()
+  writeFileSync(path, 'old\n')
+  const access = await openAccess(options, clock, SILENT)
+  const valid = (): string[] => ['old', 'new'].filter((password) => access.login('default', Buffer.from(password)))
+  const validLater = async (): Promise<string[]> => {
+    const { pending } = clock
+    clock.advance(2_000)
+    await until(() => clock.pending >= pending, 'the files to be read')
+    return valid()
+  }
+  assert.equal(valid(), ['old'])
+  writeFileSync(options.otherPasswordFile, 'new')
+  assert.equal(await validLater(), ['old', 'new'])
+  await access.reload()
+  assert.equal(valid(), ['old', 'new'], 'ACL LOAD')
+  writeFileSync(path, '\n')
+  await rejects(openAccess(options, new FakeClock(), SILENT), /the password is empty/)
+  writeFileSync(path, 'new\n')
+  writeFileSync(options.otherPasswordFile, 'old\n\nnew\n')
+  assert.equal(await validLater(), ['old', 'new'])
+  rmSync(options.otherPasswordFile)
+  assert.equal(await validLater(), ['new'])
 })
 
 test('an ACL file with an error, or a file without a password, prevents the start', async () => {

@@ -88,6 +88,10 @@
 {{- with include "jackdaw.authSecret" . | fromYaml }}
 - name: {{ .variable }}
   value: /etc/jackdaw/auth/{{ .file }}
+{{- if eq .file "password" }}
+- name: JACKDAW_OTHER_PASSWORD_FILE
+  value: /etc/jackdaw/auth/other-password
+{{- end }}
 {{- end }}
 {{- with .Values.auth.cliUser }}
 - name: JACKDAW_CLI_USER

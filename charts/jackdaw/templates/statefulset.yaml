@@ -181,8 +181,8 @@ spec:
             - name: member-keys
               mountPath: /etc/jackdaw/members
               readOnly: true
-            {{- if include "jackdaw.authSecret" . }}
-            - name: auth
+            {{- with include "jackdaw.authSecret" . | fromYaml }}
+            - name: {{ eq .file "password" | ternary "auth-passwords" "auth" }}
               mountPath: /etc/jackdaw/auth
               readOnly: true
             {{- end }}
@@ -220,6 +220,25 @@ spec:
             items:
               - key: {{ .key | quote }}
                 path: {{ .file }}
+        {{- if eq .file "password" }}
+        # Only a projected volume can have a required and an optional key. The volume above tells
+        # the lock-out checks which password a pod requires.
+        - name: auth-passwords
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: {{ .name }}
+                  items:
+                    - key: {{ .key | quote }}
+                      path: password
+              - secret:
+                  name: {{ .name }}
+                  optional: true
+                  items:
+                    - key: other-password
+                      path: other-password
+        {{- end }}
         {{- end }}
         {{- with .Values.members.certificateSecret }}
         - name: member-certificates

@@ -82,6 +82,7 @@ tests:
       auth: { usersSecret: logins, usersSecretKey: acl, cliUser: ops }
     asserts:
       - contains: { path: *env, content: { name: JACKDAW_CLI_USER, value: ops } }
+      - notContains: { path: *env, content: { name: JACKDAW_OTHER_PASSWORD_FILE }, any: true }
       - contains:
           path: spec.template.spec.volumes
           content: { name: auth, secret: { secretName: logins, defaultMode: 288, items: [{ key: acl, path: users.acl }] } }
@@ -89,6 +90,20 @@ tests:
       - contains:
           path: "spec.template.spec.containers[0].volumeMounts"
           content: { name: auth, mountPath: /etc/jackdaw/auth, readOnly: true }
+  - it: mounts the password, and the other one if the secret has it
+    template: templates/statefulset.yaml
+    set:
+      auth: { existingSecret: application, existingSecretPasswordKey: redis-password }
+    asserts:
+      - contains: { path: *env, content: { name: JACKDAW_OTHER_PASSWORD_FILE, value: /etc/jackdaw/auth/other-password } }
+      - contains:
+          path: "spec.template.spec.containers[0].volumeMounts"
+          content: { name: auth-passwords, mountPath: /etc/jackdaw/auth, readOnly: true }
+      - equal:
+          path: 'spec.template.spec.volumes[?(@.name=="auth-passwords")].projected.sources'
+          value:
+            - secret: { name: application, items: [{ key: redis-password, path: password }] }
+            - secret: { name: application, optional: true, items: [{ key: other-password, path: other-password }] }
   - it: tells the test that it has no login
     template: templates/tests/cluster.yaml
     set:
