@@ -1,7 +1,7 @@
 /**
  * The script of `helm test`. It checks that every pod sees all members, and that a key that was
  * written to one pod is readable on every pod over HTTP and RESP, unless they are off. It prints
- * the results, and exits with 1 if a check fails.
+ * the results, and exits with 1 if a check fails. A node that must not fail is only a warning.
  *
  * MEMBERS is a DNS name with the addresses of all pods, including those that are not ready, or a
  * comma-separated list of names. The script counts the pods by DNS, because `kubectl scale` and an
@@ -33,6 +33,7 @@ const clients = [
 
 try {
   const hosts = await waitForMembers()
+  await warnOfNodes(hosts[0])
   if (CLIENT_CERTIFICATES === 'require') console.log('no entries were written: this test has no client certificate')
   else if (LOGIN === 'required') console.log('no entries were written: this test has no login')
   else if (clients.length === 0) console.log('no entries were written: HTTP and RESP are off')
@@ -61,6 +62,13 @@ async function waitForMembers() {
       await sleep(1000)
     }
   }
+}
+
+/** Prints the console's warning for each node whose loss would lose keys or stop writes. */
+async function warnOfNodes(host) {
+  const metrics = await text(`http://${host}:9090/metrics`)
+  for (const [, node, effect] of metrics.matchAll(/^jackdaw_node_loss_risk\{node_name="(.+?)",effect="(\w+)"/gm))
+    console.log(`WARNING: The loss of node ${node} would ${effect === 'keys' ? 'lose keys' : 'stop writes'}. See docs/operating/runbooks/cluster.md#jackdawnodelossrisk`)
 }
 
 /** Writes a key to the first member and reads it from all. */

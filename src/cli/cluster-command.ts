@@ -4,7 +4,7 @@
  * why it is gone.
  */
 
-import { ProtocolError } from '../../packages/client/src/index.ts'
+import { ProtocolError, ServerError } from '../../packages/client/src/index.ts'
 import { countOf, listOf } from '../lib/words.ts'
 import { EXIT, type ExitCode } from './exit-code.ts'
 import { clientCommand, databaseCommand, type Session, type Shell, withClient } from './session.ts'
@@ -78,6 +78,7 @@ const HEAD = [
 /** These columns count slots, which say nothing if no database is sharded. */
 const SLOT_COLUMNS = ['slots', 'in sync', 'out of sync']
 const UNKNOWN = '-'
+const NODE_RUNBOOK = 'docs/operating/runbooks/cluster.md#jackdawnodelossrisk'
 
 export function addClusterCommand(shell: Shell): void {
   clientCommand(
@@ -140,10 +141,22 @@ async function cluster({ client, terminal, json, options }: Session<{ readonly r
     await terminal.write(table([HEAD, ...rows].map((cells) => cells.filter((_, i) => !hidden.includes(i)))))
     terminal.say(`seen by ${report.seenBy}: ${isSharded ? slotSummary(report) : roleSummary(members)}`)
     if (missing.length > 0) terminal.say(missingSummary(missing, members))
+    const warning = await nodeWarning(client)
+    if (warning !== undefined) terminal.say(`WARNING: ${warning} See ${NODE_RUNBOOK}`)
   }
   const isServed = isSharded ? report.unservedSlots === 0 : members.some(({ role }) => role === 'primary')
   if (!isServed) return EXIT.negative
   return missing.length > 0 ? EXIT.incomplete : EXIT.ok
+}
+
+/** Returns the console's warning about a Kubernetes node, unless the user may not run INFO. */
+async function nodeWarning(client: Session<unknown>['client']): Promise<string | undefined> {
+  try {
+    return /^node_loss_warning:(.+)/m.exec(await client.info('cluster'))?.[1]
+  } catch (error) {
+    if (error instanceof ServerError) return undefined
+    throw error
+  }
 }
 
 function missingSummary(missing: readonly string[], members: readonly MemberOfReport[]): string {

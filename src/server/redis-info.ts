@@ -7,6 +7,7 @@ import { type Options, parseSize } from '../config/index.ts'
 import { EVICTION_POLICIES } from '../lib/eviction-policies.ts'
 import { DATABASES } from '../model/stored-key.ts'
 import type { Node } from '../node/node.ts'
+import { type NodeRisk, warningOf } from '../observability/overview/index.ts'
 import type { PersistenceStats } from '../persistence/index.ts'
 import type { InfoSection, RedisSettings } from '../protocols/resp/index.ts'
 import { EVICTION_SAMPLES, type EvictionPolicy } from '../store/index.ts'
@@ -15,7 +16,12 @@ import type { StoreSize } from './store-size.ts'
 const MICROSECONDS = 1_000_000
 
 /** Returns the sections of INFO for this member. `disk` is `null` without a data directory. */
-export function nodeInfoSections(node: Node, options: Options, disk: PersistenceStats | null): readonly InfoSection[] {
+export function nodeInfoSections(
+  node: Node,
+  options: Options,
+  disk: PersistenceStats | null,
+  risks: readonly NodeRisk[],
+): readonly InfoSection[] {
   const { store, cache, replication, membership } = node.stats()
   const { user, system } = process.cpuUsage()
   const rss = process.memoryUsage.rss()
@@ -108,6 +114,7 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
         ['members_alive', membership.alive + 1],
         ['primary_slots', replication.primarySlots],
         ['in_sync_slots', replication.inSyncSlots],
+        ...risks.slice(0, 1).map((risk) => ['node_loss_warning', warningOf(risk)] as const),
       ],
     },
   ]

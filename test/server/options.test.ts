@@ -147,6 +147,18 @@ test('a pod watches its own release, and sets its labels', async () => {
   assert.match(asked.join('\n'), /shop\/statefulsets .*name=jackdaw/)
 })
 
+test('INFO warns of a node whose loss would stop writes', async () => {
+  await using servers = new Servers()
+  const api = await servers.kubernetes()
+  const member = await servers.ready(podFlags(0))
+  assert.not.match(await member.ask('INFO cluster'), 'node_loss')
+  const pod = podObject('jackdaw-0', 'uid-0', { status: { podIP: '127.0.0.1' } })
+  api.put('pods', Object.assign(pod, { spec: { nodeName: 'west' } }))
+  api.put('statefulsets', statefulSetObject(2))
+  const warning = 'node_loss_warning:The loss of node west would stop writes.'
+  await servers.until(async () => (await member.ask('INFO cluster')).includes(warning))
+})
+
 test('an empty store waits for the claim of a pod that was scaled down, and a cache does not', async () => {
   await using servers = new Servers()
   const api = await servers.kubernetes()

@@ -6,7 +6,7 @@
 import { percent } from '../../lib/format.ts'
 import { listOf } from '../../lib/words.ts'
 import type { WriteRefusalCause } from '../refusal-log.ts'
-import type { NodeRisk } from './node-risks.ts'
+import { type NodeRisk, warningOf } from './node-risks.ts'
 import { type Level, type ShownMember, type Verdict, WARNING_SHARE } from './overview-types.ts'
 
 export type Concern = Pick<Verdict, 'level' | 'title' | 'text'>
@@ -93,10 +93,11 @@ function fullest(
   return { names: names.length > 1 && names.length === members.length ? 'every member' : listOf(names), share }
 }
 
-function nodeConcern({ node, members, effect }: NodeRisk): Concern {
+function nodeConcern(risk: NodeRisk): Concern {
+  const { members } = risk
   return {
     level: 'warn',
-    title: `The loss of node ${node} would ${effect === 'keys' ? 'lose keys' : 'stop writes'}.`,
+    title: warningOf(risk),
     text:
       members.length === 1
         ? 'Too few other pods are running. If a pod is pending, uncordon or add a node. Otherwise run three pods.'

@@ -1,6 +1,6 @@
 /**
- * Node risks: the Kubernetes nodes whose loss would lose keys or stop writes. The console and a
- * metric report them. Nothing here moves a pod or a copy.
+ * Node risks: the Kubernetes nodes whose loss would lose keys or stop writes. The console, INFO
+ * and a metric report them. Nothing here moves a pod or a copy.
  *
  * Keys are at risk only on a node with several members. The verdict and other metrics report slots
  * that have no replica at all.
@@ -23,6 +23,11 @@ export interface NodeLayout {
   readonly needsMajority: boolean
   /** True unless `ack=local`. */
   readonly needsReplica: boolean
+}
+
+/** Returns the warning. INFO has it too, whose parsers would split a value at `,` and `=`. */
+export function warningOf({ node, effect }: NodeRisk): string {
+  return `The loss of node ${node} would ${effect === 'keys' ? 'lose keys' : 'stop writes'}.`
 }
 
 /** Returns the risks for keys first. `ranges` are the slots that can have keys. */

@@ -25,11 +25,13 @@ async function ask(
   snapshot: ClusterSnapshot,
   args: readonly string[],
   expected: readonly string[] = [],
+  info: string | Buffer = '-NOPERM no permissions\r\n',
 ): Promise<Ended & { heard: readonly string[] }> {
   const server = await ScriptedServer.start((words, peer) => {
     const [name, subcommand, option] = words.map(String)
     if (name === 'CLUSTER' && subcommand === 'REPORT')
       peer.send(bulk(JSON.stringify(clusterReport(snapshot, STATS, expected, option === 'RANGES'))))
+    else if (name === 'INFO') peer.send(info)
     else peer.send('-ERR unknown command\r\n')
   })
   try {
@@ -114,6 +116,13 @@ test('a member that should run is named and makes the exit code 6, unlike one th
   const crashed = await ask({ ...SNAPSHOT, members: members.with(2, clusterMember('c', { state: 'dead' })) }, [], ['c'])
   assert.is(crashed.code, 6)
   assert.match(crashed.stderr, 'WARNING: 2 of 3 members running: c is missing.')
+})
+
+test('a node that must not fail is a warning, and does not change the exit code', async () => {
+  const info = bulk('# Cluster\r\nnode_loss_warning:The loss of node west would stop writes.\r\n')
+  const { code, stderr } = await ask(SNAPSHOT, [], [], info)
+  assert.is(code, 0)
+  assert.match(stderr, 'WARNING: The loss of node west would stop writes. See docs/')
 })
 
 test('explain prints why a key is gone, and has exit code 1 then', async () => {
