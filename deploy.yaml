@@ -1,5 +1,6 @@
 # This cache has no password: anyone who reaches its Ingress or Service can read, write and flush it.
-# So it serves only on k3d, minikube and kind, unless you allow more: see JACKDAW_OPEN_NODES below.
+# So it serves only on known local clusters. Elsewhere, its pods end in CrashLoopBackOff: see
+# JACKDAW_OPEN_NODES below. Publish the cluster's port only on 127.0.0.1, as in 127.0.0.1:8080:80.
 # Use it to try Jackdaw, and the chart otherwise.
 #
 # Generated from charts/jackdaw by `npm run render`. Change the chart, not this file.
@@ -501,10 +502,10 @@ spec:
               value: /etc/jackdaw/members/keys
             - name: JACKDAW_MEMBER_VERIFY
               value: "on"
-            # Without a password, a pod serves only on the nodes of k3d, minikube and kind. On other nodes, it
+            # Without a password, a pod serves only on the nodes of known local clusters. On other nodes, it
             # exits until you run `kubectl create configmap jackdaw-open --from-literal=open=true`.
             - name: JACKDAW_OPEN_NODES
-              value: k3d-*,minikube,minikube-m*,kind-control-plane*,kind-worker*
+              value: k3d-*,minikube,minikube-m*,kind-control-plane*,kind-worker*,kind-cluster-control-plane*,kind-cluster-worker*,docker-desktop,desktop-control-plane,desktop-worker*,orbstack,colima,lima-rancher-desktop
             - name: JACKDAW_KUBERNETES_NODE
               valueFrom:
                 fieldRef:

@@ -17,7 +17,8 @@ const isCheck = process.argv[2] === '--check'
 
 const VALUES = 'ingress.enabled=true,auth.enabled=false,auth.localOnly=true'
 const HEADER = `# This cache has no password: anyone who reaches its Ingress or Service can read, write and flush it.
-# So it serves only on k3d, minikube and kind, unless you allow more: see JACKDAW_OPEN_NODES below.
+# So it serves only on known local clusters. Elsewhere, its pods end in CrashLoopBackOff: see
+# JACKDAW_OPEN_NODES below. Publish the cluster's port only on 127.0.0.1, as in 127.0.0.1:8080:80.
 # Use it to try Jackdaw, and the chart otherwise.
 #
 # Generated from charts/jackdaw by \`npm run render\`. Change the chart, not this file.

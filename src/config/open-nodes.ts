@@ -16,7 +16,7 @@ export function protectedModeOf(options: Options): Options['protectedMode'] {
     name.endsWith('*') ? kubernetesNode?.startsWith(name.slice(0, -1)) === true : kubernetesNode === name
   if (openAnywhere === 'true' || openNodes.split(',').some(matches)) return 'off'
   throw new ConfigError(
-    `this cache has no password, and the node ${kubernetesNode} does not belong to a local cluster, so the pod does not serve. ` +
+    `this cache has no password, and ${kubernetesNode} is not a known node name of a local cluster, so the pod does not serve. ` +
       'Delete this installation and use the Helm chart, which sets a password. Or let everybody who reaches the Ingress or the Service read, write and flush the cache:\n' +
       `  kubectl create configmap jackdaw-open --from-literal=open=true --namespace ${kubernetesNamespace}\n` +
       'The pod then starts by itself within five minutes, or at once if you delete it.',

@@ -24,6 +24,12 @@ test('a pod serves everybody on the nodes of k3d, minikube and kind', () => {
     assert.is(modeOn(node), 'off', node)
 })
 
+test('so it does on Docker Desktop, Podman Desktop, Rancher Desktop, OrbStack and Colima', () => {
+  const docker = ['docker-desktop', 'desktop-control-plane', 'desktop-worker2']
+  for (const node of [...docker, 'kind-cluster-control-plane', 'lima-rancher-desktop', 'orbstack', 'colima'])
+    assert.is(modeOn(node), 'off', node)
+})
+
 test('on other nodes, it refuses to start and names the command that allows it', () => {
   const command = /kubectl create configmap jackdaw-open --from-literal=open=true --namespace shop/
   for (const node of [
@@ -32,6 +38,8 @@ test('on other nodes, it refuses to start and names the command that allows it',
     'minikubes',
     'shop-control-plane',
     'kind-of-prod',
+    'desktop-7',
+    'colima-prod-1',
     '',
   ])
     assert.throws(() => modeOn(node), command, node)

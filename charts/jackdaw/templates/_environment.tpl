@@ -106,10 +106,10 @@
   value: /dev/shm/jackdaw-lock-out-checked
 {{- end }}
 {{- if .Values.auth.localOnly }}
-# Without a password, a pod serves only on the nodes of k3d, minikube and kind. On other nodes, it
+# Without a password, a pod serves only on the nodes of known local clusters. On other nodes, it
 # exits until you run `kubectl create configmap jackdaw-open --from-literal=open=true`.
 - name: JACKDAW_OPEN_NODES
-  value: k3d-*,minikube,minikube-m*,kind-control-plane*,kind-worker*
+  value: k3d-*,minikube,minikube-m*,kind-control-plane*,kind-worker*,kind-cluster-control-plane*,kind-cluster-worker*,docker-desktop,desktop-control-plane,desktop-worker*,orbstack,colima,lima-rancher-desktop
 - name: JACKDAW_KUBERNETES_NODE
   valueFrom:
     fieldRef:
