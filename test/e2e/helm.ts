@@ -49,7 +49,7 @@ export class Release {
       ...(file === undefined ? [] : ['--values', file]),
       '--set',
       `ingress.enabled=true,ingress.host=${this.host}`,
-      ...setting([...imageTag(image), ...(chart === CHART ? ['auth.enabled=false'] : []), ...values]),
+      ...setting([...imageTag(image), 'auth.enabled=false', ...values]),
       ...WAITING,
     ])
     await this.logIn()

@@ -74,6 +74,13 @@ export class Kube {
     return Buffer.from(encoded, 'base64').toString()
   }
 
+  /** Returns a text that changes if the password or the member keys are changed or created again. */
+  secretVersions(): Promise<string> {
+    const names = [`${this.name}-auth`, `${this.name}-members`]
+    const output = '--output=custom-columns=NAME:.metadata.name,VERSION:.metadata.resourceVersion'
+    return this.kubectl(['get', 'secrets', ...names, '--ignore-not-found', output])
+  }
+
   async apply(): Promise<void> {
     await this.kubectl(['apply', '--filename', '-'], { input: this.#manifest })
   }

@@ -31,6 +31,7 @@ import { newPodNoticed } from './scenarios/min-ready.ts'
 import { shrunkOntoNewVolume } from './scenarios/new-volume.ts'
 import { nodeCut } from './scenarios/node-cut.ts'
 import { drained, nodeCrashed } from './scenarios/nodes.ts'
+import { passwordChanged, scaledByHelm, secretsGenerated, storeOnOneNode } from './scenarios/operations.ts'
 import { updatesOverlap } from './scenarios/overlapping-updates.ts'
 import { overlaid } from './scenarios/overlays.ts'
 import { overloaded } from './scenarios/overload.ts'
@@ -38,7 +39,13 @@ import { upgradedFromPrevious } from './scenarios/previous-release.ts'
 import { primaryService } from './scenarios/primary-service.ts'
 import { rolledAsStore, rolledWithReplicaReads } from './scenarios/profiles.ts'
 import { queueRestored } from './scenarios/queue.ts'
-import { closedElsewhere, manifestUpdated, templateClosed, templateUpdated } from './scenarios/rendered.ts'
+import {
+  closedElsewhere,
+  lockOutStopped,
+  manifestUpdated,
+  templateClosed,
+  templateUpdated,
+} from './scenarios/rendered.ts'
 import { resized } from './scenarios/resize.ts'
 import { rolledOnManyKeys, rolledOnTheList, rolledUnderWrites } from './scenarios/roll.ts'
 import { scaled } from './scenarios/scale.ts'
@@ -59,6 +66,8 @@ const SCENARIOS: readonly Scenario[] = [
   installedByHelm,
   closedElsewhere,
   templateClosed,
+  lockOutStopped,
+  secretsGenerated,
   installedAsSubchart,
   installedWithFiles,
   grpcServed,
@@ -75,6 +84,9 @@ const SCENARIOS: readonly Scenario[] = [
   keysRotated,
   secured,
   guidesFollowed,
+  passwordChanged,
+  scaledByHelm,
+  storeOnOneNode,
   memoryFilled,
   rolledWhenFull,
   updatesOverlap,

@@ -94,7 +94,14 @@ test('members with different keys do not join until the key file has a common ke
   const line = (_fields: object, message: string): void => void logged.push(message)
   const a = await observe('a', [], { keys: new KeyRing(SecretKeys.parse([KEY]), true) })
   const own = await MemberKeys.open(
-    { memberKeys: null, memberKeysFile: file, memberVerify: 'on', memberCertificates: null, clusterId: 'blocked' },
+    {
+      memberKeys: null,
+      memberKeysFile: file,
+      memberVerify: 'on',
+      memberCertificates: null,
+      clusterId: 'blocked',
+      podUid: null,
+    },
     new SystemClock(),
     {
       ...SILENT,

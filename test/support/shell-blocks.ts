@@ -15,12 +15,12 @@ export function shellBlocks(page: string, place: Place): ShellBlock[] {
   return blocksOf(read(page)).filter((block) => placeOf(block) === place)
 }
 
-/** The blocks between a heading and the next one. Throws if there are none. */
+/** The blocks between a heading and the next one, also in lists. Throws if there are none. */
 export function sectionBlocks(page: string, heading: string): ShellBlock[] {
   const section = read(page)
     .split(/^##+ /m)
     .find((text) => text.startsWith(`${heading}\n`))
-  const blocks = blocksOf(section ?? '')
+  const blocks = blocksOf(section?.replace(/^ {3}```sh\n.*?```$/gms, (block) => block.replace(/^ {3}/gm, '')) ?? '')
   if (blocks.length === 0) throw new Error(`${page} has no commands under "${heading}"`)
   return blocks
 }

@@ -45,15 +45,16 @@ export const upgradedFromPrevious: readonly Scenario[] = SHAPES.map(({ shape, pr
     const { image, previous } = settings
     if (previous === null) return
     const values = [`profile=${profile}`, ...(profile === 'store' ? volumeValues('persistence', settings) : [])]
-    if (hasLogin) values.push('auth.enabled=true')
+    if (hasLogin) values.push('auth.enabled=null')
     await withRelease(context, NAMESPACE, { values, ...previous }, async (release) => {
       const { kube, client, host, login } = release
       await writeKeys(client)
       const backup = await jackdaw(kube, ['backup'])
 
-      const next = [...imageTag(image), ...(hasLogin ? [] : ['auth.enabled=false'])]
+      const secrets = await kube.secretVersions()
+      const next = imageTag(image)
       if (!hasLogin) {
-        const refusal = await release.beginUpgrade(imageTag(image)).then(() => 'no error', String)
+        const refusal = await release.beginUpgrade([...next, 'auth.enabled=null']).then(() => 'no error', String)
         if (!/Nothing was changed.*auth.enabled=false/.test(refusal)) throw new Error(`a lock-out got ${refusal}`)
       }
 
@@ -82,6 +83,7 @@ export const upgradedFromPrevious: readonly Scenario[] = SHAPES.map(({ shape, pr
           updateUnderLoad,
         )
       else await whileClientsAreChecked({ ...context, kube }, updateUnderLoad, kube.name, ['pipelines'])
+      if ((await kube.secretVersions()) !== secrets) throw new Error('an upgrade or a rollback has changed a secret')
       note(`keys checked after the upgrade ${shape}`, await requireKeys(client, 'after the upgrade'))
 
       await jackdaw(kube, ['flush', '--yes'])

@@ -1,23 +1,25 @@
 /**
  * Installations that cannot read the cluster: `deploy.yaml`, and `helm template` as Argo CD uses
- * it. They are closed by default, and their pods create the secrets.
+ * it. They are closed by default, and generate their secrets.
  */
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { whileChecking } from '../checking-client.ts'
 import { run, runWords } from '../command.ts'
 import { CHART, imageTag, inNamespace, Release } from '../helm.ts'
+import { withLogin } from '../ingress-client.ts'
 import { requireKeys, writeKeys } from '../key-set.ts'
 import { type Kube, MANIFEST } from '../kube.ts'
 import type { Context, Scenario } from '../scenario.ts'
 import type { Settings } from '../settings.ts'
 import { sideReads, WRITES } from '../targets.ts'
 import { underLoad } from '../under-load.ts'
-import { requireLogin } from './logins.ts'
+import { requireLogin, requireNoAccessToSecrets } from './logins.ts'
 import { requireSigned } from './member-keys.ts'
 
 const NAMESPACE = 'jackdaw-e2e-rendered'
 const ALLOW = 'kubectl create configmap jackdaw-open --from-literal=open=true'
+const GENERATOR = '--selector=app.kubernetes.io/name=jackdaw-secrets'
 /** Includes the longest pause of Kubernetes between two starts of a container. */
 const SETTLE_SECONDS = 420
 const REFUSED_WITHIN_MS = 120_000
@@ -34,12 +36,16 @@ export const closedElsewhere: Scenario = {
     await inRendered(context, async (release) => {
       const { kube } = release
       const manifest = manifestOf(MANIFEST, context.settings.image, release)
+      await apply(kube, manifestOf(MANIFEST, 'jackdaw:missing', release))
       await apply(kube, manifest.replace(/value: k3d-\*.*/, 'value: no-such-node'))
+      // Kubernetes does not replace pods that have never been ready.
+      await kube.deletePods(await kube.pods(), '--now')
       for (const ordinal of [0, 1, 2]) await requireRefusal(kube, `jackdaw-${ordinal}`, ALLOW)
       await kube.allowOpenCache()
       await kube.settled(SETTLE_SECONDS)
       await release.reachable()
       await requireSigned(release)
+      await requireNoAccessToSecrets(kube)
       await requireStrangerRefused(kube)
       await requireKeptSecret(kube, 'jackdaw-members', 'keys', manifest)
 
@@ -56,22 +62,47 @@ export const templateClosed: Scenario = {
   timeoutMs: 300_000,
   async run(context) {
     await inRendered(context, async (release) => {
-      const manifest = await template(CHART, context.settings.image, release, ['discovery=dns'])
+      const manifest = await template(CHART, context.settings.image, release, [
+        'discovery=dns',
+        'commonLabels.owner=shop',
+      ])
       await apply(release.kube, manifest)
       await release.kube.settled(SETTLE_SECONDS)
       await release.logIn()
       await requireLogin(release)
       await requireSigned(release)
+      await requireNoAccessToSecrets(release.kube)
+      const labelled = await release.kube.kubectl(['get', 'secrets', '--selector=owner=shop', '--output=name'])
+      if (labelled !== 'secret/jackdaw-auth\nsecret/jackdaw-members\n') throw new Error(`labelled are ${labelled}`)
       await requireKeptSecret(release.kube, 'jackdaw-auth', 'password', manifest)
       for (const pod of await release.kube.pods())
         if ((await release.kube.restarts(pod)) > 0) throw new Error(`${pod} has crashed`)
+      await requireNoNewPassword(release.kube)
       await requireRestartWithoutApi(context, release)
     })
   },
 }
 
+export const lockOutStopped: Scenario = {
+  name: 'helm template stops at its first pod if the values of an open release are dropped',
+  timeoutMs: 600_000,
+  long: true,
+  async run(context) {
+    const { image } = context.settings
+    await inRendered(context, async (release) => {
+      const { kube } = release
+      const open = await template(CHART, image, release, ['auth.enabled=false'])
+      await apply(kube, open)
+      await kube.settled(SETTLE_SECONDS)
+      await apply(kube, await template(CHART, image, release, []))
+      await requireHalt(kube, 'auth.enabled=false')
+      await release.reachable()
+    })
+  },
+}
+
 export const manifestUpdated: Scenario = {
-  name: 'deploy.yaml of the previous release waits for its ConfigMap, gets a member key and rolls back, and no request fails',
+  name: 'deploy.yaml of the previous release is updated and rolled back, and no request fails',
   timeoutMs: 1_200_000,
   long: true,
   leftOut: withoutPrevious,
@@ -79,24 +110,15 @@ export const manifestUpdated: Scenario = {
     const { image, previous } = context.settings
     if (previous === null) return
     await inRendered(context, async (release) => {
-      const { kube } = release
+      await release.kube.allowOpenCache()
       const old = manifestOf(`${previous.chart}/../../deploy.yaml`, previous.image, release)
-      await updateUnderLoad(context, release, 'deploy.yaml', old, async () => {
-        await apply(kube, manifestOf(MANIFEST, image, release).replace(/value: k3d-\*.*/, 'value: no-such-node'))
-        await requireHalt(kube, ALLOW)
-        await kube.allowOpenCache()
-        await kube.settled(SETTLE_SECONDS)
-        const keys = await kube.secret('jackdaw-members', 'keys')
-        await apply(kube, old)
-        await kube.settled(SETTLE_SECONDS)
-        if ((await kube.secret('jackdaw-members', 'keys')) !== keys) throw new Error('the rollback has changed the key')
-      })
+      await updateAndRollBack(context, release, 'deploy.yaml', old, manifestOf(MANIFEST, image, release))
     })
   },
 }
 
 export const templateUpdated: Scenario = {
-  name: 'helm template of the previous release stops before it locks out clients, and then gets a member key',
+  name: 'helm template of the previous release is updated and rolled back, and no request fails',
   timeoutMs: 1_200_000,
   long: true,
   leftOut: withoutPrevious,
@@ -104,20 +126,23 @@ export const templateUpdated: Scenario = {
     const { image, previous } = context.settings
     if (previous === null) return
     await inRendered(context, async (release) => {
-      const { kube } = release
       const old = await template(previous.chart, previous.image, release, [])
-      await updateUnderLoad(context, release, 'helm template', old, async () => {
-        await apply(kube, await template(CHART, image, release, []))
-        await requireHalt(kube, 'auth.enabled=false')
-        await apply(kube, await template(CHART, image, release, ['auth.enabled=false']))
-        await kube.settled(SETTLE_SECONDS)
-      })
-      const [, until = ''] = /until (\S+)/.exec(await kube.secret('jackdaw-members', 'keys')) ?? []
-      await sleep(Math.max(0, Date.parse(until) - Date.now()))
-      await requireStrangerRefused(kube)
-      await requireKeys(release.client, 'once the key is required')
+      await updateAndRollBack(context, release, 'helm template', old, await template(CHART, image, release, []))
     })
   },
+}
+
+/** Deletes the password, and lets the generator run again while the members still use it. */
+async function requireNoNewPassword(kube: Kube): Promise<void> {
+  await kube.kubectl(['delete', 'secret', 'jackdaw-auth'])
+  await kube.kubectl(['delete', 'pod', GENERATOR])
+  const output = '--output=jsonpath={.items[*].status.initContainerStatuses}'
+  const giveUpAt = performance.now() + REFUSED_WITHIN_MS
+  while (!(await kube.kubectl(['get', 'pods', GENERATOR, output])).includes('jackdaw-auth is gone, and')) {
+    if (performance.now() > giveUpAt) throw new Error('the generator does not report the deleted password')
+    await sleep(1_000)
+  }
+  if ((await kube.secret('jackdaw-auth', 'password')) !== '') throw new Error('there is a new password')
 }
 
 /** A process that restarts while the API server is away must serve again. */
@@ -156,22 +181,39 @@ async function apply(kube: Kube, manifest: string): Promise<void> {
   await kube.kubectl(['apply', '--filename', '-'], { input: manifest })
 }
 
-async function updateUnderLoad(
+async function updateAndRollBack(
   context: Context,
   release: Release,
   name: string,
   old: string,
-  update: () => Promise<void>,
+  next: string,
 ): Promise<void> {
-  const { kube, client, host } = release
+  const { kube } = release
   await apply(kube, old)
   await kube.settled(SETTLE_SECONDS)
-  await release.reachable()
+  await release.logIn()
+  const { client, host, login } = release
+  // A pod of 0.8.0 can serve before its secret is mounted, and `reachable` needs that file.
+  while ((await release.reachable().catch(String)) !== undefined) {
+    context.signal.throwIfAborted()
+    await sleep(1_000)
+  }
   await writeKeys(client)
+  const secrets = await kube.secretVersions()
+  const update = async (): Promise<void> => {
+    for (const manifest of [next, old]) {
+      await apply(kube, manifest)
+      await kube.settled(SETTLE_SECONDS)
+      for (const pod of await kube.pods()) if ((await kube.restarts(pod)) > 0) throw new Error(`${pod} has crashed`)
+      await kube.kubectl(['rollout', 'status', 'deployment/jackdaw-secrets'])
+    }
+  }
   const reads = sideReads(`GET and POST, update of ${name}`, host)
-  const load = { ...reads, parts: [...reads.parts.slice(2), ...WRITES.parts.slice(1, 3)] }
-  const options = { maxKeys: 2_000, listed: null, host }
-  await whileChecking(context.settings.ingressUrl, options, () => underLoad(context, load, update))
+  const load = { ...reads, parts: [...reads.parts.slice(2), ...WRITES.parts.slice(1, 3)], login }
+  const { ingressUrl } = context.settings
+  const url = login === undefined ? ingressUrl : withLogin(ingressUrl, login)
+  await whileChecking(url, { maxKeys: 2_000, listed: null, host }, () => underLoad(context, load, update))
+  if ((await kube.secretVersions()) !== secrets) throw new Error('the update or the rollback has changed a secret')
   context.note(`keys checked after the update of ${name}`, await requireKeys(client, 'after the update'))
 }
 
