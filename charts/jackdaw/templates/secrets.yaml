@@ -6,11 +6,11 @@ A generated secret lacks the annotation `keep`, and so never gets into a revisio
 {{- $auth := include "jackdaw.authSecret" . | fromYaml }}
 {{- $kept := dict "helm.sh/resource-policy" "keep" }}
 {{- $name := printf "%s-auth" (include "jackdaw.fullname" .) }}
-{{- $password := .Values.auth.password | b64enc }}
+{{- $password := .Values.auth.password }}
 {{- with and (not $password) (eq $name ($auth.name | default "")) (lookup "v1" "Secret" .Release.Namespace $name) }}
 {{- $annotations := .metadata.annotations | default dict }}
 {{- if and (eq (get $annotations "meta.helm.sh/release-name") $.Release.Name) (hasKey $annotations "helm.sh/resource-policy") (not (hasKey $annotations "helm.sh/hook")) }}
-{{- $password = dig "data" "password" "" . }}
+{{- $password = dig "data" "password" "" . | b64dec }}
 {{- end }}
 {{- end }}
 {{- with $password }}
@@ -20,6 +20,7 @@ kind: Secret
 metadata:
   name: {{ $name }}
   {{- include "jackdaw.metadata" (dict "root" $ "annotations" $kept) | nindent 2 }}
-data:
-  password: {{ . }}
+{{- /* With `data`, Helm 4 would report a conflict with whoever has generated or patched the password. */}}
+stringData:
+  password: {{ toJson . }}
 {{- end }}

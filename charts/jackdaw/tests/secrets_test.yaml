@@ -41,10 +41,10 @@ tests:
           metadata: { name: jackdaw-auth, namespace: caches, annotations: { meta.helm.sh/release-name: jackdaw, helm.sh/resource-policy: keep } }
           data: { password: a2VwdA== }
     asserts:
-      - equal: { path: data.password, value: kept, decodeBase64: true }
+      - equal: { path: stringData.password, value: kept }
       - equal: { path: metadata.annotations, value: { helm.sh/resource-policy: keep } }
   - it: replaces the password by a given one
     set: { auth.password: "012345" }
     kubernetesProvider: *generated
     asserts:
-      - equal: { path: data.password, value: "012345", decodeBase64: true }
+      - equal: { path: stringData.password, value: "012345" }
