@@ -74,7 +74,7 @@ export class Kube {
     return Buffer.from(encoded, 'base64').toString()
   }
 
-  /** Returns a text that changes if the password or the member keys are changed or created again. */
+  /** Returns a text that differs after any change of the password or the member keys. */
   secretVersions(): Promise<string> {
     const names = [`${this.name}-auth`, `${this.name}-members`]
     const output = '--output=custom-columns=NAME:.metadata.name,VERSION:.metadata.resourceVersion'
