@@ -13,6 +13,9 @@ import type { Outcome } from './verdict.ts'
 /** The number of test files. One file with all mutants can exceed the runner's time limit. */
 const PARTS = 3
 
+/** Any change of timing changes what a seed of `--several-keys` does, so later seeds may help. */
+const SPARE_SEEDS = 30
+
 const SEEDS = fileURLToPath(new URL('./seeds.ts', import.meta.url))
 const MUTATED_TEST = fileURLToPath(new URL('./mutated-test.ts', import.meta.url))
 
@@ -34,9 +37,10 @@ export function mutantSuite(part: 1 | 2 | typeof PARTS): Test {
     if ('seed' in mutant) {
       const { consequence, seed } = mutant
       test(`seed ${seed} finds ${name}: ${consequence}`, () => {
-        const { stdout, stderr, status } = run(SEEDS, String(seed), String(seed), '1', '--mutant', name)
+        const last = mutant.severalKeys === undefined ? seed : seed + SPARE_SEEDS
+        const { stdout, stderr, status } = run(SEEDS, String(seed), String(last), '1', '--mutant', name, '--stop')
         assert.is(status, 0, stderr)
-        const outcome = JSON.parse(stdout) as Outcome
+        const outcome = JSON.parse(stdout.trim().split('\n').at(-1) as string) as Outcome
         assert.ok(outcome.failed, `${name} survives seed ${seed}: npm run simulate -- --mutant ${name} finds another`)
       })
     } else {

@@ -14,12 +14,27 @@ export type Mutant = {
   /** What users would see with the wrong rule. */
   readonly consequence: string
   readonly rewrites: readonly Rewrite[]
-} & ({ readonly seed: number } | { readonly file: string; readonly test: string })
+} & (
+  | { readonly seed: number; readonly severalKeys?: SeveralKeysFlags }
+  | { readonly file: string; readonly test: string }
+)
+
+/** Selects `--several-keys`. A fault and a few kinds of requests make the search short. */
+interface SeveralKeysFlags {
+  readonly fault?: string
+  readonly kinds?: string
+}
 
 const RANK_IGNORES_ANCESTRY = {
   file: 'placement/term.ts',
   find: 'quorumStampMsOf(a) - quorumStampMsOf(b) ||\n    quorumTermMsOf(a) - quorumTermMsOf(b)',
   replace: '0',
+}
+
+const ALL_WRITES_REPEATABLE = {
+  file: 'cache/operation.ts',
+  find: 'return known.repeatable && operation.condition === Condition.Always && (operation.flags & Flag.WantOld) === 0',
+  replace: 'return operation.condition === Condition.Always && (operation.flags & Flag.WantOld) === 0',
 }
 
 export const MUTANTS: Readonly<Record<string, Mutant>> = {
@@ -445,14 +460,14 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'increment-retried': {
     consequence: 'an increment whose answer was lost is sent again, and counts twice',
-    rewrites: [
-      {
-        file: 'cache/operation.ts',
-        find: 'return known.repeatable && operation.condition === Condition.Always && (operation.flags & Flag.WantOld) === 0',
-        replace: 'return operation.condition === Condition.Always && (operation.flags & Flag.WantOld) === 0',
-      },
-    ],
+    rewrites: [ALL_WRITES_REPEATABLE],
     seed: 24,
+  },
+  'change-retried-after-kill': {
+    consequence: 'a client of a killed primary gets one reply for two increments, pushes or pops',
+    rewrites: [ALL_WRITES_REPEATABLE],
+    seed: 1,
+    severalKeys: { fault: 'kill', kinds: 'change,get' },
   },
   'minority-does-not-wait': {
     consequence: 'a member in a minority takes over slots at once, before their primaries can answer',

@@ -4,6 +4,7 @@
  *     npm run simulate -- --seeds 10000 [--from 1]      prints the seeds that fail, and how to replay them
  *     npm run simulate -- --seed 148 [--trace]          runs one seed, with the logs of the members and all requests
  *     npm run simulate -- --mutant NAME [--seeds 1000]  searches for a seed that finds a mutant (mutants.ts)
+ *     npm run simulate -- --several-keys [--seeds 200]  checks requests for several keys (../several-keys)
  *
  * `--slots N` runs with another number of slots than 256 (16384 is the product's own). Ends with 1
  * if a seed failed, or a mutant was not found.
@@ -13,7 +14,9 @@ import { availableParallelism } from 'node:os'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { KINDS } from '../several-keys/kinds.ts'
 import { MUTANTS } from './mutants.ts'
+import { SEED_OPTIONS } from './seed-options.ts'
 import type { Outcome } from './verdict.ts'
 import { INVARIANTS } from './verdict.ts'
 
@@ -27,22 +30,31 @@ const { values } = parseArgs({
     seeds: { type: 'string' },
     from: { type: 'string', default: '1' },
     seed: { type: 'string' },
-    mutant: { type: 'string' },
-    slots: { type: 'string' },
-    trace: { type: 'boolean', default: false },
+    ...SEED_OPTIONS,
     help: { type: 'boolean', default: false },
   },
 })
+
+/** The options for `seeds.ts`, except `--trace`. */
+const passed = Object.entries(values)
+  .filter(([name]) => name in SEED_OPTIONS && name !== 'trace')
+  .map(([name, value]) => (value === true ? `--${name}` : `--${name}=${value}`))
+if (values['several-keys'] !== true && (values.fault ?? values.kinds ?? values['one-slot']) !== undefined)
+  throw new Error('--fault, --kinds and --one-slot need --several-keys')
+/** A history of several keys fills a screen. */
+const MAX_TOLD = values['several-keys'] === true ? 1 : 10
 
 /** Counts the results of the seeds. */
 class Tally {
   through = 0
   readonly failed: number[] = []
   virtualMs = 0
+  undecided = 0
 
   take(outcome: Outcome): void {
     this.through++
     this.virtualMs += outcome.virtualMs
+    this.undecided += outcome.exemptions['undecided'] ?? 0
     if (!outcome.failed) return
     this.failed.push(outcome.seed)
     if (values.mutant === undefined) tell(outcome)
@@ -50,18 +62,15 @@ class Tally {
 }
 
 function tell({ seed, plan, story, trace }: Outcome): void {
-  console.log(`\n${plan}\n${story.slice(0, 10).join('\n')}`)
-  if (story.length > 10) console.log(`and ${story.length - 10} more`)
-  console.log(`trace ${trace}; replay: npm run simulate -- --seed ${seed} --trace`)
+  console.log(`\n${plan}\n${story.slice(0, MAX_TOLD).join('\n')}`)
+  if (story.length > MAX_TOLD) console.log(`and ${story.length - MAX_TOLD} more`)
+  console.log(`trace ${trace}; replay: npm run simulate -- ${[...passed, '--seed', seed].join(' ')} --trace`)
 }
 
 /** Runs every `step`th seed in a process of its own. */
 function runSome(from: number, to: number, step: number, tally: Tally, children: Set<ChildProcess>): Promise<void> {
-  const passed = [
-    values.mutant === undefined ? [] : ['--mutant', values.mutant, '--stop'],
-    values.slots === undefined ? [] : ['--slots', values.slots],
-  ]
-  const child = spawn(process.execPath, [SEMI_SPACE, SEEDS, String(from), String(to), String(step), ...passed.flat()], {
+  const flags = values.mutant === undefined ? passed : [...passed, '--stop']
+  const child = spawn(process.execPath, [SEMI_SPACE, SEEDS, String(from), String(to), String(step), ...flags], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   children.add(child)
@@ -92,6 +101,7 @@ async function runAll(from: number, count: number): Promise<void> {
   console.log(
     `${tally.through} seeds, ${(tally.virtualMs / 3_600_000).toFixed(1)} h of virtual time in ${seconds.toFixed(0)} s: ${tally.failed.length} failed`,
   )
+  if (tally.undecided > 0) console.log(`the checker gave up on ${tally.undecided} histories`)
   if (tally.failed.length > 0) console.log(`failed: ${tally.failed.sort((a, b) => a - b).join(', ')}`)
   const found = tally.failed.length > 0
   if (values.mutant !== undefined)
@@ -101,7 +111,9 @@ async function runAll(from: number, count: number): Promise<void> {
 
 function help(): void {
   console.log(
-    'npm run simulate -- [--seeds N] [--from K] [--seed S] [--mutant NAME] [--slots N] [--trace]\n\nInvariants:',
+    'npm run simulate -- [--seeds N] [--from K] [--seed S] [--mutant NAME] [--slots N] [--trace]\n' +
+      '  [--several-keys [--fault none|kill|pause|update] [--kinds KIND,...] [--one-slot]]\n\n' +
+      `Kinds: ${Object.keys(KINDS).join(', ')}\n\nInvariants:`,
   )
   for (const [name, meaning] of Object.entries(INVARIANTS)) console.log(`  ${name}: ${meaning}`)
   console.log('\nMutants:')
@@ -111,8 +123,6 @@ function help(): void {
 
 if (values.help) help()
 else if (values.trace && values.seed !== undefined) {
-  const mutant = values.mutant === undefined ? [] : ['--mutant', values.mutant]
-  const slots = values.slots === undefined ? [] : ['--slots', values.slots]
-  spawn(process.execPath, [SEEDS, values.seed, values.seed, '1', '--trace', ...mutant, ...slots], { stdio: 'inherit' })
+  spawn(process.execPath, [SEEDS, values.seed, values.seed, '1', '--trace', ...passed], { stdio: 'inherit' })
 } else if (values.seed !== undefined) await runAll(Number(values.seed), 1)
 else await runAll(Number(values.from), Number(values.seeds ?? (values.mutant === undefined ? 200 : 1000)))

@@ -45,6 +45,10 @@ export const INVARIANTS = {
     'every value was written by a client, a refused write has no effect, and no write is executed twice',
   'transactions are atomic': 'no request sees a part of a transaction over several slots, and no update is lost',
   'copies have whole transactions': 'no copy that may answer a request has a part of a transaction in one slot',
+  'requests take one instant': 'with --several-keys: without a fault, one server could have given the same replies',
+  'interrupted requests end whole':
+    'with --several-keys: after a kill or a pause, a request is whole or absent, runs once and replaces no newer write',
+  'requests succeed': 'with --several-keys: each request gets a reply, and an error only after a kill or a pause',
   'scripts are atomic': 'no script is executed twice or in part, and no request sees a part of one',
   'pipelines keep their order': 'the commands of a connection on one slot, and its messages, take effect in order',
   'collections keep changes': 'no acknowledged change of a list, hash or string is lost or applied twice',
