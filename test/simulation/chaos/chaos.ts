@@ -155,6 +155,7 @@ function runSeed(seed: number, { print = false, endsEarly = false }: RunOptions)
       streams.started(instance)
       if (plan.scripts) scripts.started(instance)
       pipelines.started(instance)
+      transfers.started(instance)
     },
     closing: (instance, done) => (volumes === null ? done() : volumes.closing(instance, done)),
     ended(instance) {
