@@ -4,8 +4,8 @@
  * JACKDAW_NODE names, else the running one if it is supported, else Jackdaw's own.
  */
 import './end-with-parent.js'
-import { spawn } from 'node:child_process'
-import { existsSync, realpathSync } from 'node:fs'
+import { spawn, spawnSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { constants } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { runsOnSupportedNode } from './node-version.js'
@@ -17,21 +17,22 @@ const namedNode = process.env.JACKDAW_NODE
 delete process.env.JACKDAW_NODE
 
 if (namedNode) {
-  runWith(namedNode, 'bin/command-line.js')
+  runWith(namedNode)
 } else if (runsOnSupportedNode()) {
   await import('./command-line.js')
 } else if (existsSync(inPackage('src'))) {
   // The Node.js of a checkout is checked too, because it is outdated until the next `npm ci`.
   const node = inPackage('node_modules/node/bin/node')
-  if (!existsSync(node) || realpathSync(node) === process.execPath) await import('../scripts/require-node.js')
-  runWith(node, 'bin/jackdaw.js')
+  if (!existsSync(node)) await import('../scripts/require-node.js')
+  if (spawnSync(node, [inPackage('scripts/require-node.js')], { stdio: 'inherit' }).status !== 0) process.exit(1)
+  runWith(node)
 } else {
   const { cachedNode } = await import('./cached-node.js')
-  runWith(cachedNode(), 'bin/command-line.js')
+  runWith(cachedNode())
 }
 
-function runWith(node, script) {
-  const child = spawn(node, [inPackage(script), ...process.argv.slice(2)], { stdio: 'inherit' })
+function runWith(node) {
+  const child = spawn(node, [inPackage('bin/command-line.js'), ...process.argv.slice(2)], { stdio: 'inherit' })
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGHUP', 'SIGUSR2'])
     process.on(signal, () => child.kill(signal))
   child.on('exit', (code, signal) => process.exit(code ?? 128 + (constants.signals[signal] ?? 0)))

@@ -135,12 +135,14 @@ test('a JACKDAW_NODE that names no program is an error', () => {
   })
 })
 
-test('a checkout uses its own Node.js instead of an earlier release, and asks for npm ci without it', () => {
+test('a checkout uses its own Node.js instead of an earlier release, and asks for npm ci if that is missing or outdated', () => {
   using jackdaw = new Package()
   jackdaw.write('src/cli/main.ts', 'console.log(process.env.PROGRAM)')
   jackdaw.write('scripts/require-node.js', readFileSync(join(ROOT, 'scripts/require-node.js'), 'utf8'))
   const machine = { version: `${MAJOR}.0.0` }
   assert.match(jackdaw.run(machine).stderr, `needs Node.js ${PINNED} or a later ${MAJOR}, but found ${MAJOR}.0.0`)
+  jackdaw.writeNode('node_modules/node/bin/node', 'outdated', jackdaw.disguise({ version: `${MAJOR}.1.0` }))
+  assert.match(jackdaw.run(machine).stderr, `but found ${MAJOR}.1.0`)
   jackdaw.writeNode('node_modules/node/bin/node', 'own')
   assert.is(jackdaw.run(machine).program, 'own')
 })
