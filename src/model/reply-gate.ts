@@ -31,8 +31,9 @@ const IDLE_CHECKS = 3
 export class Outlet {
   /** The owner raises this for each write. */
   written = 0
+  /** Starts to pass on the collected writes. It may call `passed` before it returns. */
+  readonly flush: () => void
   readonly #graceMs: number
-  readonly #flush: () => void
   #passed = 0
   #awaited = 0
   #onPassed: () => void = () => {}
@@ -44,10 +45,10 @@ export class Outlet {
   #idleChecks = 0
   #idleSinceMs = 0
 
-  /** A wait of up to `graceMs` is no stall. `flush` must start to pass on the collected writes. */
+  /** A wait of up to `graceMs` is no stall. */
   constructor(graceMs: number, flush: () => void) {
     this.#graceMs = graceMs
-    this.#flush = flush
+    this.flush = flush
   }
 
   /** Whether a reply would have to wait for this outlet. */
@@ -78,12 +79,11 @@ export class Outlet {
     this.#awaited = 0
   }
 
-  /** For the gate: flushes the writes so far, and calls `onPassed` when the kernel has them. */
+  /** For the gate: calls `onPassed` when the kernel has the writes so far. */
   await(onPassed: () => void): void {
     this.#awaited = this.written
     this.#onPassed = onPassed
     this.#idleChecks = 0
-    this.#flush()
   }
 
   /** For the gate: charges the time of a stall to the credit. */
@@ -148,7 +148,9 @@ export class ReplyGate {
     this.#next = []
     const { log } = this.#store
     this.#flushed = (log === null ? this.#streams() : [log.outlet, ...this.#streams()]).filter(isBehind)
+    // A flush may call back at once, and the round must not end before the other outlets count.
     for (const outlet of this.#flushed) outlet.await(this.#endIfPassed)
+    for (const outlet of this.#flushed) outlet.flush()
     this.#endIfPassed()
     if (this.#round.length > 0) this.#checkLater()
   }

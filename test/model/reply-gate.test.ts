@@ -47,6 +47,19 @@ test('the writes of a turn share one flush of each outlet, and wait for all of t
   assert.equal(sent, ['a', 'b', 'c'])
 })
 
+test('an outlet that passes its writes during the flush does not end the round for the others', () => {
+  const clock = new FakeClock()
+  const events: string[] = []
+  const quick: Outlet = new Outlet(2, () => quick.passed(1, true))
+  const slow = new Outlet(2, () => events.push('flush'))
+  quick.written = slow.written = 1
+  new ReplyGate(clock, { log: null }, () => [quick, slow]).after(() => events.push('reply'))
+  clock.advance(0)
+  assert.equal(events, ['flush'])
+  slow.passed(1, true)
+  assert.equal(events, ['flush', 'reply'])
+})
+
 test('a write during a round waits for the next round, and does not delay the current one', () => {
   const { clock, flushes, outlets, sent, write } = scene()
   write('a')
