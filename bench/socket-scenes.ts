@@ -5,7 +5,7 @@ import { Duplex } from 'node:stream'
 import { setTimeout as pause } from 'node:timers/promises'
 import { connect as connectTls } from 'node:tls'
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
-import { setOption } from '../src/connections/socket-buffers.ts'
+import { setOption } from '../src/lib/socket-options.ts'
 import { command, LARGE, request, type Target, times } from './hostile-clients.ts'
 import { HOST } from './machine.ts'
 

@@ -68,6 +68,8 @@ export interface ClientMemoryLimits {
   readonly executionBytes?: number
   /** Ends the rounds of the work limit, see `Cache.hasCaughtUp`. Default: always true. */
   readonly hasCaughtUp?: (sinceMs: number) => boolean
+  /** See `WorkLimits`. Default: true. */
+  readonly runsLateDeletions?: boolean
 }
 
 /**
@@ -126,8 +128,9 @@ export class ClientMemory {
     this.rooms = new RoomQueue(this, clock, sendQueues)
     this.bufferPool = new BufferPool(limits.totalBytes, clock)
     this.gate = new ConnectionGate(limits.socketBytes ?? Number.POSITIVE_INFINITY, clock, logger)
-    const { totalBytes, executionBytes = totalBytes, hasCaughtUp = () => true } = limits
-    this.work = new WorkLimit({ executionBytes, waitingBytes: totalBytes * WAITING_SHARE, hasCaughtUp }, clock, logger)
+    const { totalBytes, executionBytes = totalBytes, hasCaughtUp = () => true, runsLateDeletions = true } = limits
+    const waitingBytes = totalBytes * WAITING_SHARE
+    this.work = new WorkLimit({ executionBytes, waitingBytes, hasCaughtUp, runsLateDeletions }, clock, logger)
     this.#permit = new ReadPermit(limits, clock)
   }
 

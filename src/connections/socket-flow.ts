@@ -61,6 +61,8 @@ export class SocketFlow implements InputFlow {
   isLastReadFull = false
   #isHeld = false
   #isPaused = false
+  /** The time of the last read, or of the end of a later pause. */
+  #unreadSinceMs = Number.NEGATIVE_INFINITY
   #heldMs = 0
   #releasedMs = Number.NEGATIVE_INFINITY
   #sentBytes = 0
@@ -107,6 +109,7 @@ export class SocketFlow implements InputFlow {
     const connection = this.#connection
     const isPaused = (this.#isHeld || connection.isBehind) && !connection.ended
     if (isPaused || this.#isPaused) this.#context.reader.setPaused(this.socket, isPaused)
+    if (this.#isPaused && !isPaused) this.#unreadSinceMs = this.#context.clock.now()
     this.#isPaused = isPaused
   }
 
@@ -174,6 +177,8 @@ export class SocketFlow implements InputFlow {
   #onRead(shared: Buffer, length: number, isFull: boolean): void {
     const { clock, clientMemory } = this.#context
     this.readMs = clock.now()
+    this.abandonment.received(this.readMs - this.#unreadSinceMs)
+    this.#unreadSinceMs = this.readMs
     // Consecutive reads in one turn of the event loop share one time slice, so that a fast sender
     // cannot starve other connections.
     if (!this.isLastReadFull) this.slice.begin(this.readMs)

@@ -77,6 +77,8 @@ export interface WorkLimits {
   readonly waitingBytes: number
   /** See `Cache.hasCaughtUp`. */
   readonly hasCaughtUp: (sinceMs: number) => boolean
+  /** True in a cache, false in a store. See `connections/abandonment.ts`. */
+  readonly runsLateDeletions: boolean
 }
 
 export class WorkLimit {

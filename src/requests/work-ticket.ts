@@ -23,6 +23,8 @@ const RELEASE_AFTER_CLOSE_MS = 5000
 export interface InputWait {
   waited(ms: number): void
   readonly isInputAbandoned: boolean
+  readonly isLate: boolean
+  dropsWrite(isDeletion: boolean): boolean
 }
 
 /** The part of `WorkLimit` that a ticket uses. */
@@ -36,9 +38,9 @@ interface Limit {
 
 export class WorkTicket {
   readonly pipeline: PipelineSize
+  readonly input: InputWait | null
   readonly #limit: Limit
   readonly #client: RefusableClient | null
-  readonly #input: InputWait | null
   /** The time in queues since `takeWaitMs`. */
   #untakenWaitMs = 0
   /** The class in which the client waits. */
@@ -61,7 +63,7 @@ export class WorkTicket {
     this.#limit = limit
     this.pipeline = new PipelineSize(client === null)
     this.#heldClass = limit.classOf(1)
-    this.#input = input
+    this.input = input
     this.#client = client
   }
 
@@ -180,7 +182,7 @@ export class WorkTicket {
   dequeued(waitedMs: number): void {
     this.#queue = null
     this.#isDenied = false
-    this.#input?.waited(waitedMs)
+    this.input?.waited(waitedMs)
     this.#untakenWaitMs += waitedMs
   }
 
@@ -188,7 +190,7 @@ export class WorkTicket {
     this.#hasBegun = true
     this.#portionClass = sizeClass
     this.#portionKeys = Math.max(keys, PORTION_KEYS)
-    end(this.#input?.isInputAbandoned ? ABANDONED : null)
+    end(this.input?.isInputAbandoned ? ABANDONED : null)
     // A large request that has not begun must wait again, or many could begin at once.
     this.#portionKeys = Math.min(this.#portionKeys, PORTION_KEYS)
   }

@@ -120,6 +120,7 @@ export class ProtocolServers {
         socketBytes: spareBytes * SOCKET_SHARE,
         executionBytes: Math.min(2 * maxInputBytes, spareBytes * EXECUTION_SHARE),
         hasCaughtUp: (sinceMs) => cache.hasCaughtUp(sinceMs),
+        runsLateDeletions: options.partition === 'serve',
       } satisfies Required<ClientMemoryLimits>,
       clock,
       logger,

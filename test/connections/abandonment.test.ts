@@ -13,7 +13,7 @@ type Step = number | 'idle' | 'reply' | 'close' | 'destroy' | 'look' | 'replies 
 function isAbandonedAfter(...steps: readonly Step[]): boolean {
   const socket = { destroyed: false, readableEnded: false, _handle: { bytesWritten: 0, writeQueueSize: 0 } }
   const connection = { wantsReplies: true }
-  const counter = { abandonedTotal: 0 }
+  const counter = { abandonedTotal: 0, limits: { runsLateDeletions: true } }
   const abandonment = new Abandonment(socket as unknown as Socket, connection, counter)
   for (const step of steps) {
     if (typeof step === 'number') abandonment.waited(step)

@@ -16,7 +16,12 @@ function scene(clock: FakeClock = new FakeClock()) {
   clock.advance(60_000)
   const warnings: string[] = []
   const logger = { ...SILENT, warn: (_: object, message: string) => void warnings.push(message) }
-  const limits = { executionBytes: 32_000 * KEY_BYTES, waitingBytes: 2500, hasCaughtUp: (_ms: number) => true }
+  const limits = {
+    executionBytes: 32_000 * KEY_BYTES,
+    waitingBytes: 2500,
+    runsLateDeletions: true,
+    hasCaughtUp: (_ms: number) => true,
+  }
   const limit = new WorkLimit(limits, clock, logger)
   const log: string[] = []
   const ask = (name: string, keys: number, client: RefusableClient | null = null): WorkTicket => {

@@ -12,6 +12,7 @@
 import type { User } from '../../access/index.ts'
 import type { Cache } from '../../cache/cache.ts'
 import { AckMode, Op } from '../../cache/operation.ts'
+import { ABANDONED } from '../../cache/requester.ts'
 import { isSharded } from '../../model/slot.ts'
 import type { KeyWaiters } from '../../requests/key-waiters.ts'
 import type { Arguments } from '../arguments.ts'
@@ -38,6 +39,11 @@ import { adaptTo, type Output, Pipeline, type PipelineContext, rememberKeys } fr
 import type { ClusterRedirects } from './redirects.ts'
 import { type Queued, TransactionExecutor } from './transaction.ts'
 import { workOf, workOfBatch } from './work-of.ts'
+
+/** The commands that only delete whole keys or leases. */
+const DELETIONS: ReadonlySet<string> = new Set(
+  'del unlink delete getdel delex delifeq delifversion dellease invalidate flush flushdb flushall'.split(' '),
+)
 
 export interface DispatcherContext extends PipelineContext, ManyKeysContext {
   readonly table: CommandTable
@@ -208,6 +214,7 @@ export class Dispatcher {
     if (order.endsInChain && command !== undefined && spansSlots(command, args, this.#session)) order.follow()
     if (
       this.#unrestricted &&
+      !this.#isLate &&
       command !== undefined &&
       command.action.kind === 'one' &&
       command.accepts(args.count) &&
@@ -265,6 +272,7 @@ export class Dispatcher {
     const { server, database, noTouch, writtenSlots, tracking } = this.#session
     return (
       this.#unrestricted &&
+      !this.#isLate &&
       // Only database 0 can be batched. A batch uses the keys exactly as they are in the input, but
       // the keys of other databases are stored with a prefix.
       database === 0 &&
@@ -443,6 +451,8 @@ export class Dispatcher {
       const elsewhere = this.#redirects?.redirectFor(command, args, session) ?? null
       session.asking = false
       if (elsewhere !== null) throw new ReplyError(elsewhere)
+      if (this.#isLate && (this.#queue === null || command.name === 'exec') && this.#isDropped(command, args))
+        throw new ReplyError(`TRYAGAIN ${ABANDONED.message}`)
       session.lastCommand = command.name
       admitted = this.#queue === null || NOT_QUEUED.has(command.name)
       if (command.dangerous && session.user !== null && server.access.administrates(command.name)) {
@@ -514,6 +524,18 @@ export class Dispatcher {
       if (error instanceof ReplyError) return false
       throw error
     }
+  }
+
+  /** Whether the input has waited for a stalled member (`connections/abandonment.ts`). */
+  get #isLate(): boolean {
+    return this.#output.ticket.input?.isLate === true
+  }
+
+  /** Whether a late command is a write that its client has given up. */
+  #isDropped(command: ResolvedCommand, args: Arguments): boolean {
+    if (command.name === 'exec') return this.#queue?.some((one) => this.#isDropped(one.command, one.args)) ?? false
+    if (command.publishes || !this.#mayWrite(command, args)) return false
+    return this.#output.ticket.input?.dropsWrite(DELETIONS.has(command.name)) === true
   }
 
   #needsSubscribers(command: ResolvedCommand): boolean {

@@ -2,6 +2,7 @@
  * Call interceptor: wraps every gRPC call. It authorizes, counts and times the call, reports its
  * memory, and ends it if its request does not arrive in time.
  */
+
 import {
   type Metadata,
   ServerInterceptingCall,
@@ -9,6 +10,7 @@ import {
   type ServerInterceptor,
   status,
 } from '@grpc/grpc-js'
+import { ABANDONED } from '../../cache/requester.ts'
 import type { ResponseRoom } from '../../cache/response-room.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CacheError } from '../../model/errors.ts'
@@ -17,7 +19,7 @@ import type { RefusalLog } from '../../observability/refusal-log.ts'
 import type { WorkTicket } from '../../requests/work-limit.ts'
 import type { AuthorizedCall, CallLogins } from './call-logins.ts'
 import { CallMemory } from './call-memory.ts'
-import type { Connections } from './connection.ts'
+import type { Connection, Connections } from './connection.ts'
 import { type GrpcCounters, methodOf } from './grpc-stats.ts'
 import { CODE_KEY, statusOf } from './status.ts'
 
@@ -44,6 +46,9 @@ type Status = Parameters<ServerInterceptingCall['sendStatus']>[0]
  * written fails with `OUTCOME_UNKNOWN`.
  */
 const READS = new Set(['/jackdaw.cache.v1.Cache/Get', '/jackdaw.cache.v1.Cache/GetMany'])
+const DELETIONS = new Set(
+  ['Delete', 'DeleteMany', 'DeleteLease', 'Invalidate', 'Flush'].map((name) => `/jackdaw.cache.v1.Cache/${name}`),
+)
 
 export function callInterceptor(context: InterceptorContext): ServerInterceptor {
   return (method, call) => new InterceptedCall(call, method, context)
@@ -55,6 +60,7 @@ class InterceptedCall extends ServerInterceptingCall implements AuthorizedCall {
   readonly #isResponseStream: boolean
   readonly #mayWrite: boolean
   readonly #context: InterceptorContext
+  readonly #connection: Connection | null
   readonly #memory: CallMemory
   readonly #startMs: number
   timing: Timing | null = null
@@ -77,8 +83,10 @@ class InterceptedCall extends ServerInterceptingCall implements AuthorizedCall {
     this.#isResponseStream = method.responseStream
     this.#mayWrite = !method.responseStream && !READS.has(method.path)
     this.#context = context
-    this.#memory = new CallMemory(call, context.connections.get(call.getPeer()), method.responseStream)
+    this.#connection = context.connections.get(call.getPeer())
+    this.#memory = new CallMemory(call, this.#connection, method.responseStream)
     this.#startMs = context.clock.now()
+    this.#connection?.callBegan(this.#startMs)
     if (!method.requestStream) this.#expectRequest()
   }
 
@@ -107,11 +115,12 @@ class InterceptedCall extends ServerInterceptingCall implements AuthorizedCall {
       },
       onReceiveHalfClose: () => {
         this.#stopWaiting()
-        this.#memory.execute(() => {
-          if (this.#ended) return
-          this.#isExecuted = true
-          listener.onReceiveHalfClose()
-        })
+        if (!this.#mayWrite || this.#connection === null) this.#execute(listener)
+        else
+          this.#connection.beforeWrite(DELETIONS.has(this.#path), (isAbandoned) => {
+            if (isAbandoned) this.sendStatus(statusOf(ABANDONED))
+            else this.#execute(listener)
+          })
       },
       // grpc-js calls `onCancel` at the end of every call. If no status was sent before, the
       // client, the deadline or a closed connection has cancelled the call.
@@ -119,6 +128,14 @@ class InterceptedCall extends ServerInterceptingCall implements AuthorizedCall {
         this.#end(status.CANCELLED)
         listener.onCancel()
       },
+    })
+  }
+
+  #execute(listener: Listener): void {
+    this.#memory.execute(() => {
+      if (this.#ended) return
+      this.#isExecuted = true
+      listener.onReceiveHalfClose()
     })
   }
 

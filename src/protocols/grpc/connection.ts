@@ -8,13 +8,15 @@
  * because a client may read one page of a stream and then wait for another call before it reads the
  * next page.
  */
+
 import type { Socket } from 'node:net'
+import { HALF_CLOSE_MS } from '../../cache/options.ts'
 import { ClientLogin, type ClientLoginParts } from '../../connections/client-login.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../../connections/client-memory.ts'
 import type { InputFlow } from '../../connections/read-permit.ts'
 import type { Room } from '../../connections/room-queue.ts'
 import { sentBytes } from '../../connections/shared-read-buffer.ts'
-import { resetOnClose } from '../../connections/socket-buffers.ts'
+import { inputAgeMs, peerStateOf, resetOnClose } from '../../connections/socket-buffers.ts'
 import { Budget } from '../../lib/budget.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { garbage } from '../../lib/garbage.ts'
@@ -52,6 +54,7 @@ export class Connection implements MemoryClient, InputFlow {
   readonly largeCalls = new Set<{ dropFrames(): void }>()
   /** True while `ClientMemory` has paused the uploads. Small requests are still read. */
   isHeld = false
+  readonly #boundary: ErrorBoundary
   readonly #clock: Clock
   readonly #account: ClientAccount
   readonly #work: WorkLimit
@@ -62,6 +65,9 @@ export class Connection implements MemoryClient, InputFlow {
   #unaryBytes = 0
   readonly #waiting: (() => void)[] = []
   #scheduled = false
+  #lastCallMs = Number.NEGATIVE_INFINITY
+  /** The writes that wait in `beforeWrite`. `null` while none has to wait. */
+  #lateWrites: ((isAbandoned: boolean) => void)[] | null = null
   #decompressed: Promise<unknown> = Promise.resolve()
 
   constructor(socket: Socket, loginParts: ConnectionParts, clientMemory: ClientMemory) {
@@ -72,6 +78,7 @@ export class Connection implements MemoryClient, InputFlow {
     this.login = new ClientLogin(loginParts, 'grpc', socket, boundary)
     this.budget = new Budget(clientMemory.limits.connectionBytes * BUDGET_SHARE)
     this.socket = socket
+    this.#boundary = boundary
     this.#clock = boundary.clock(loginParts.clock)
     this.#account = clientMemory.open(this, this)
     this.#work = clientMemory.work
@@ -116,6 +123,35 @@ export class Connection implements MemoryClient, InputFlow {
     garbage.releaseLater(() => {
       for (const call of this.largeCalls) call.dropFrames()
     })
+  }
+
+  /** Must be called when a call begins. */
+  callBegan(nowMs: number): void {
+    const isFirst = nowMs - this.#lastCallMs >= HALF_CLOSE_MS
+    this.#lastCallMs = nowMs
+    if (!isFirst) return
+    this.#lateWrites ??= []
+    const isOld = inputAgeMs(this.socket) >= HALF_CLOSE_MS
+    // This waits for the socket, not for time: a cancellation can take a turn to reach its call.
+    const run = this.#boundary.around(() => this.#runLateWrites(isOld))
+    setImmediate(() => setImmediate(run))
+  }
+
+  /**
+   * Calls `run` for a write, with true if its client has closed the connection during a stall of
+   * this member (`connections/abandonment.ts`). The first calls after a silence may have waited in
+   * the kernel. Their writes wait until the cancellations behind them have been read.
+   */
+  beforeWrite(isDeletion: boolean, run: (isAbandoned: boolean) => void): void {
+    if (this.#lateWrites === null || (isDeletion && this.#work.limits.runsLateDeletions)) run(false)
+    else this.#lateWrites.push(run)
+  }
+
+  #runLateWrites(isOld: boolean): void {
+    const writes = this.#lateWrites ?? []
+    this.#lateWrites = null
+    const isAbandoned = isOld && peerStateOf(this.socket) !== 'open'
+    for (const run of writes) run(isAbandoned)
   }
 
   /** Calls `run` once the client has read enough of its responses. */
