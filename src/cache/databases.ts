@@ -25,6 +25,7 @@ import type {
   InvalidationResult,
   KeyGroup,
   Limits,
+  PartedRequest,
   Scan,
   ScannedKey,
   ScanQuery,
@@ -34,9 +35,10 @@ import type {
 } from './cache.ts'
 import type { ClusterCache } from './cluster-cache.ts'
 import type { BatchResponses } from './execute/batch-runner.ts'
+import { unchangedError } from './execute/executor.ts'
 import type { OperationCheck } from './execute/operation-check.ts'
 import { LocalDatabase } from './local-database.ts'
-import type { PartedRequest } from './locks/parts.ts'
+import { wayOf } from './locks/way.ts'
 import { executeMany, type Failure, operationsOf, worstOf } from './many-operations.ts'
 import {
   AckMode,
@@ -48,6 +50,7 @@ import {
   type Outcome,
   type PipelinedUnit,
 } from './operation.ts'
+import { MAX_ATOMIC_PAIRS } from './options.ts'
 import type { ClusterCommands } from './remote/cluster-commands.ts'
 import type { CursorScan } from './scan/cursor-scan.ts'
 import type { OrderedScan } from './scan/ordered-scan.ts'
@@ -171,7 +174,7 @@ export class Database implements Cache {
   }
 
   executeParts(request: PartedRequest): void {
-    this.#cache.executeParts(request)
+    this.#cache.executeParts({ ...request, run: (execute) => request.run(this.#executeStored(execute)) })
   }
 
   handleAtomic(handler: AtomicHandler): void {
@@ -189,7 +192,29 @@ export class Database implements Cache {
   }
 
   setMany(requests: readonly SetRequest[], done: Done<SetManyResult>, timing: Timing | null = null): void {
-    this.#checkAndSet(requests, 0, done, timing)
+    // `transact` finds out whether the keys are in one slot.
+    const way = wayOf({ isSpread: true, isExempt: requests.length > MAX_ATOMIC_PAIRS, isDivisible: true })
+    if (requests.length === 1 || way === 'by-slot') {
+      this.#checkAndSet(requests, 0, done, timing)
+      return
+    }
+    const operations = requests.map((request) => Object.assign(setOf(new Operation(), request), { timing }))
+    for (const operation of operations) this.#storeKeys(operation)
+    const refusal = operations
+      .values()
+      .map((one) => this.#check.refusalOf(one))
+      .find((one) => one !== null)
+    if (refusal !== undefined) {
+      done(refusal, null)
+      return
+    }
+    const failures: Failure[] = []
+    const each: OnOutcome = (index, { error }) => {
+      if (error !== null) failures.push({ index, error: unchangedError(error) })
+    }
+    this.#cache.transact(operations, each, (error) =>
+      done(null, resultOf(requests, error === null ? failures : requests.map((_, index) => ({ index, error })))),
+    )
   }
 
   /**

@@ -187,6 +187,8 @@ export const Flag = flags('Flag', {
   WantTags: 512,
   /** A read also returns `Outcome.changedAgoUs`. */
   WantChange: 1024,
+  /** A read that is repeated with locks. The metrics have counted it already. */
+  Repeated: 2048,
 })
 export type Flags = BitsOf<'Flag'>
 
@@ -502,8 +504,8 @@ export interface Outcome {
   /** The token of the stampede lease, if an `Op.Lease` has obtained one. Otherwise `null`. */
   readonly token: Version | null
   /**
-   * With `Flag.WantChange`: how long ago a write over several slots changed the key's slot, in µs
-   * (`locks/slot-changes.ts`). 0 if that was not recently.
+   * With `Flag.WantChange`: how long ago the key's slot last changed, in µs
+   * (`locks/read-check.ts`). 0 if that was not recently.
    */
   readonly changedAgoUs: number
   /** Set only in a cross-slot transaction: the time used to check expiry, in ms since 1970. */

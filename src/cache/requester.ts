@@ -32,12 +32,14 @@ export interface Requester {
 }
 
 /**
- * A client's unanswered transactions over several slots. `locks/transaction-groups.ts` keeps their
- * order. Meanwhile the client may begin only further transactions, which join the chain.
+ * A client's unanswered requests that need locks. `locks/holder/scheduler.ts` keeps their order.
+ * While one runs on working copies, the client may begin only further ones, which join the chain.
  */
 export interface Chain {
-  /** Identifies the latest of these transactions. `null` if there is none. */
+  /** Identifies the latest request on working copies. `null` if there is none. */
   last: object | null
+  /** By slot: the latest request in parts. */
+  readonly bySlot: Map<number, object>
   /** True if the client has lost a permission. Transactions that wait for a predecessor fail. */
   isRevoked: boolean
   /** During a pause, the writes among them keep waiting. */

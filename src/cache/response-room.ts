@@ -38,8 +38,6 @@ export interface ResponseRoom {
   readonly isWaiting: boolean
   /** Whether this response is queued behind an earlier response on the same connection. */
   readonly isBehind?: boolean
-  /** If set, a lower limit for a response with several results. The first result may exceed it. */
-  capBytes: number | null
   /**
    * Reserves `bytes` more for the response if that is possible without waiting. Else returns false.
    */

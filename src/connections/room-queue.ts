@@ -337,7 +337,6 @@ export class RoomQueue {
 export class Room implements ResponseRoom {
   readonly account: Account
   bytes = 0
-  capBytes: number | null = null
   /**
    * True while the request holds a memory reservation. While it does, its client is not evicted
    * because of the size of the response.
@@ -395,7 +394,7 @@ export class Room implements ResponseRoom {
    */
   refusalOf(bytes: number): CacheError | null {
     if (this.#isClosed) return ABANDONED
-    return this.#isOverLimit(bytes) ? overLimit(this.#limitBytes) : null
+    return this.#isOverLimit(bytes) ? overLimit(this.#memory.maxResponseBytes) : null
   }
 
   take(bytes: number): boolean {
@@ -435,12 +434,8 @@ export class Room implements ResponseRoom {
     }
   }
 
-  get #limitBytes(): number {
-    return this.capBytes !== null && this.bytes > 0 ? this.capBytes : this.#memory.maxResponseBytes
-  }
-
   #isOverLimit(bytes: number): boolean {
-    return this.bytes + bytes > this.#limitBytes
+    return this.bytes + bytes > this.#memory.maxResponseBytes
   }
 
   #resize(bytes: number): void {

@@ -230,7 +230,10 @@ export function termFromProto(field: proto.Term | undefined): Term {
   // terms that compare as equal. So a cached term is reused only if it also has the same former
   // primary and the same history.
   const hasSameSource = (other: Term): boolean =>
-    other.from?.name === from?.name && other.from?.generation === from?.generation && sameHistory(other, term)
+    other.from?.name === from?.name &&
+    other.from?.generation === from?.generation &&
+    sameHistory(other, term) &&
+    compareStamps(other.history.fork, history.fork) === 0
   const known = recent.get(ms)?.find((other) => sameTerm(other, term) && hasSameSource(other))
   if (known !== undefined) return known
   remember(term)

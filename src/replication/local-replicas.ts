@@ -111,6 +111,10 @@ export class LocalReplicas implements ReceiverEvents {
   // The following methods handle the frames of a replication stream. The interface `ReceiverEvents`
   // documents them.
 
+  marked(buffer: Buffer, start: number, end: number): void {
+    this.#context.marks.add(buffer, start, end)
+  }
+
   lookUpBatch(batch: RequestBatch): void {
     this.#context.store.lookUpBatch(batch)
   }

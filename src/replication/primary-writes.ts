@@ -20,6 +20,7 @@ import type { MemoryPressure } from './memory/memory-pressure.ts'
 import type { RoutingTableBroadcast } from './ownership/routing-table.ts'
 import type { Stability } from './ownership/stability.ts'
 import type { Replicas } from './replicas/replicas.ts'
+import type { ReplicationSender } from './stream/sender.ts'
 import type { SlotStreams } from './stream/slot-streams.ts'
 
 export interface PrimaryWriteParts {
@@ -54,11 +55,31 @@ export class PrimaryWrites {
    */
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyOutcome {
     this.sampler.note(entry.key, entry.keyStart, entry.keyEnd)
+    this.#table.changedMs[slot] = this.#context.clock.cachedNow()
     const result = this.#replicas.write(entry, slot, handle, delta)
     if (result === 'applied') this.logWrite(entry.key, entry.keyStart, entry.keyEnd, slot)
     if (this.#table.primaries < SLOT_COUNT) this.#parts.pressure.onWrite()
     if (this.#changes.isObserved && result === 'applied') this.#changes.report(entry, entry.event)
     return result
+  }
+
+  /** See `SlotOwnership.writeMark`. */
+  writeMark(mark: Buffer, slots: Iterable<number>): void {
+    const senders = new Set<ReplicationSender>()
+    for (const slot of slots) for (const sender of this.#replicas.of(slot)) senders.add(sender)
+    for (const sender of senders) sender.write((frames) => frames.commitMark(mark))
+    this.#context.marks.add(mark)
+  }
+
+  /** See `SlotOwnership.haveSameReplicas`. */
+  haveSameReplicas(slots: ArrayLike<number>): boolean {
+    const first = this.#replicas.of(slots[0] ?? 0)
+    for (let i = 1; i < slots.length; i++) {
+      const replicas = this.#replicas.of(slots[i] as number)
+      if (replicas !== first && !(replicas.length === first.length && replicas.every((one) => first.includes(one))))
+        return false
+    }
+    return true
   }
 
   /**

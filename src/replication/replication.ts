@@ -9,6 +9,7 @@
 
 import { CallKind } from '../generated/peer.ts'
 import { coalesced } from '../lib/clock.ts'
+import { CommitMarks, type Takeover } from '../model/commit-marks.ts'
 import type { Delta } from '../model/delta.ts'
 import type { Entry } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
@@ -61,6 +62,8 @@ export class Replication {
   /** A read-only view of replication, for reports about the cluster. */
   readonly replicationInfo: ReplicationInfo
   readonly replyGate: ReplyGate
+  readonly marks: CommitMarks
+  onTakeover: (takeover: Takeover) => void = () => {}
   readonly #context: Context
   readonly #table: SlotTable
   readonly #changes: ChangeStream
@@ -144,8 +147,11 @@ export class Replication {
       acknowledge: () => this.#localReplicas.acknowledge(),
     })
     this.#inbox = new StreamInbox(options.clock)
+    this.marks = new CommitMarks(options.clock)
     const context = {
       ...options,
+      marks: this.marks,
+      tookOver: (takeover: Takeover) => this.onTakeover(takeover),
       discards: new Discards(options),
       table: this.#table,
       changes: this.#changes,
@@ -420,6 +426,18 @@ export class Replication {
    */
   logWrite(key: Buffer, start: number, end: number, slot: number): void {
     this.#primaryWrites.logWrite(key, start, end, slot)
+  }
+
+  writeMark(mark: Buffer, slots: Iterable<number>): void {
+    this.#primaryWrites.writeMark(mark, slots)
+  }
+
+  haveSameReplicas(slots: ArrayLike<number>): boolean {
+    return this.#primaryWrites.haveSameReplicas(slots)
+  }
+
+  changedMs(slot: number): number {
+    return this.#table.changedMs[slot] as number
   }
 
   /**

@@ -23,6 +23,7 @@ import type { RemoteRequest } from '../../src/cache/remote/remote-request.ts'
 import { NoRoomError } from '../../src/cache/response-room.ts'
 import { Arguments, argumentsOf } from '../../src/commands/arguments.ts'
 import * as atomic from '../../src/commands/execute/atomic-commands.ts'
+import type { UnitCommand } from '../../src/commands/execute/unit-command.ts'
 import { encodeRequest as encodeScript } from '../../src/commands/scripts/script-runner.ts'
 import { ReadKeys, splitReadKeys } from '../../src/commands/session/read-keys.ts'
 import { CallKind } from '../../src/generated/peer.ts'
@@ -227,6 +228,7 @@ function eventsOf(message: Buffer): unknown[] {
   const events = Object.assign(new Recorder(), Object.fromEntries(names.map((name) => [name, note(name)])), {
     accessed: withKey('accessed'),
     changed: withKey('changed'),
+    marked: withKey('marked'),
   })
   const receiver: ReplicationReceiver = new ReplicationReceiver(A, new FakeClock(), events)
   receiver.received(message)
@@ -486,7 +488,7 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
   'error of parts': partsResponse(new CacheError('NO_REPLICAS', 'why')),
   'function: commands': {
     encode: () => {
-      const command = { args: argumentsOf([text('GET'), text('key')]), database: 1 } as atomic.UnitCommand
+      const command = { args: argumentsOf([text('GET'), text('key')]), database: 1 } as UnitCommand
       return atomic.encodeCall({
         protocol: 3,
         watches: [{ key: text('watched'), ...stamp(2), writer: 'a' }],

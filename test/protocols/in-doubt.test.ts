@@ -4,6 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { MAX_ATOMIC_PAIRS } from '../../src/cache/options.ts'
 import { PART_KEYS } from '../../src/commands/execute/long-command.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { CacheError, ERRORS, type ErrorCode, publicCode } from '../../src/model/errors.ts'
@@ -96,12 +97,13 @@ test('only the errors of an overload have Retry-After', () =>
 
 test('a request of which a part was executed never invites a retry', () =>
   forEachFault(async (code, ask) => {
+    const imported = ['bad', ...Array.from({ length: MAX_ATOMIC_PAIRS }, (_, i) => `good${i}`)]
     const requests: Request[] = [
-      ['http', 'POST /set', '{"bad":1,"good":2}'],
+      ['http', 'POST /set', JSON.stringify(Object.fromEntries(imported.map((key) => [key, 1])))],
       ['http', 'POST /delete', '["bad","good"]'],
       ['http', 'POST /', '["DEL","bad","good"]'],
       ['http', 'POST /', JSON.stringify(['DEL', ...new Array(PART_KEYS).fill('good'), 'bad'])],
-      ['grpc', 'SetMany', { pairs: [{ key: bad }, { key: good }] }],
+      ['grpc', 'SetMany', { pairs: imported.map((key) => ({ key: Buffer.from(key) })) }],
       ['grpc', 'DeleteMany', { keys: [bad, good] }],
       ['resp', 'DEL bad good'],
       ['resp', 'CLIENT UNPAUSE'],

@@ -193,7 +193,7 @@ test('a replica that is slow to confirm a long transaction does not make it lose
   scene.run.close()
 })
 
-test('if a lock is lost after a part was written, the rest is written too, and the client gets an error', () => {
+test('a holder that is too busy to renew its locks keeps them', () => {
   const scene = new TransactionScene('cache')
   const [first, via, last] = scene.members
   const [a, b] = [scene.keyAt(first), scene.keyAt(last)]
@@ -203,10 +203,10 @@ test('if a lock is lost after a part was written, the rest is written too, and t
   connection.send(multi(`INCR ${a}`, `INCR ${b}`))
   scene.run.clock.advance(12)
   via.clock.pause()
-  scene.run.clock.advance(1.1 * LOCK_MS)
+  scene.run.clock.advance(1.6 * LOCK_MS)
   via.clock.resume()
   scene.run.runUntil(() => connection.replies.length === 4, 10_000, 'the reply')
-  assert.match(connection.replies[3] as string, /^-OUTCOMEUNKNOWN a lock was lost/)
+  assert.is(connection.replies[3], '*2 :2 :2')
   assert.equal(numbersOf(scene.last(first, `MGET ${a} ${b}`)), [2, 2])
   scene.run.close()
 })

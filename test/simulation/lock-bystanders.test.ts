@@ -2,10 +2,10 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { MAX_BATCHED_BYTES } from '../../src/cache/options.ts'
+import { GROUP_WAIT_MS, MAX_BATCHED_BYTES } from '../../src/cache/options.ts'
 import { MAX_QUEUED_COMMANDS } from '../../src/commands/execute/pipeline.ts'
 import { slotOf } from '../../src/model/slot.ts'
-import { STOP_TIMEOUT_MS } from '../support/cluster.ts'
+import { type Instance, STOP_TIMEOUT_MS } from '../support/cluster.ts'
 import { multi, numbersOf, TransactionScene } from '../support/transaction-scene.ts'
 
 const test = suite('simulation: bystanders of locks')
@@ -51,6 +51,74 @@ test('a bulk transaction holds up the requests for its keys, but not those for o
     assert.equal([waiting.replies, renaming.replies], [[], []])
   }
   scene.run.close()
+})
+
+test('a bulk transaction holds up no transaction or script on other keys of its slots', () => {
+  const scene = new TransactionScene('cache')
+  const [primary, via, silent] = scene.members
+  const [a, b] = [scene.keyAt(primary), scene.keyAt(via)]
+  const increment = "return redis.call('INCR', KEYS[1]) + redis.call('INCR', ARGV[1])"
+  silent.clock.pause()
+  scene.connect(via).send([['MSET', ...Array.from({ length: 1500 }, (_, i) => [`key${i}`, '1']).flat()]])
+  scene.run.clock.advance(50)
+  for (const [i, member] of [primary, via].entries()) {
+    const [x, y, z] = [`{${a}}x${i}`, `{${b}}y${i}`, `{${a}}z${i}`]
+    const startedMs = scene.run.clock.now()
+    const commands = [
+      [`MSET ${x} 1 ${y} 1`],
+      multi(`INCR ${x}`, `INCR ${y}`),
+      multi(`INCR ${x}`, `EXPIRE ${x} 60`),
+      [`COPY ${y} ${z}`],
+      [['EVAL', increment, '1', x, z]],
+      [`MGET ${x} ${y} ${z}`],
+      [`LMOVE {${a}}none {${a}}neither LEFT LEFT`],
+    ]
+    const replies = commands.map((one) => scene.last(member, ...one))
+    assert.equal(replies, ['+OK', '*2 :2 :2', '*2 :3 :1', ':1', ':7', '*3 $1 4 $1 2 $1 3', '$-1'])
+    assert.ok(scene.run.clock.now() - startedMs < 4 * GROUP_WAIT_MS)
+  }
+  const waiting = scene.connect(via)
+  waiting.send([['EVAL', increment, '1', `{${a}}count`, a]])
+  scene.run.clock.advance(50)
+  assert.equal(waiting.replies, [])
+  silent.clock.resume()
+  scene.run.runUntil(() => waiting.replies.length > 0, 5000, 'the script')
+  assert.is(scene.last(via, `GET {${a}}count`), '$1 1')
+  scene.run.close()
+})
+
+test('a frozen member delays no request that can do without it', () => {
+  const requests = [
+    (a: string, b: string) => [`MSET ${a} 1 ${b} 1`],
+    (a: string, b: string) => multi(`INCR ${a}`, `INCR ${b}`),
+    (a: string, b: string) => [`COPY ${a} ${b}`],
+  ]
+  for (const frozenAt of [0, 1, 2]) {
+    const scene = new TransactionScene('cache')
+    const frozen = scene.members[frozenAt] as Instance
+    const [via, other] = scene.members.filter((one) => one !== frozen) as [Instance, Instance]
+    scene.last(via, `MSET ${scene.keyAt(frozen)} 1 ${scene.keyAt(other)} 1`)
+    frozen.clock.pause()
+    const bystanders = requests.flatMap((commandsOf, i) => {
+      scene.connect(via).send(commandsOf(scene.keyAt(frozen, `r${i}`), scene.keyAt(other, `r${i}`)))
+      return [other, via].map((second) => {
+        const [connection, commands] = [
+          scene.connect(via),
+          commandsOf(scene.keyAt(via, `a${i}${second.name}`), scene.keyAt(second, `b${i}`)),
+        ]
+        connection.send(commands)
+        return () => connection.replies.length === commands.length
+      })
+    })
+    // The reply gate waits once for the frozen replica.
+    scene.run.clock.advance(450)
+    assert.equal(
+      bystanders.map((isAnswered) => isAnswered()),
+      new Array(6).fill(true),
+      frozen.name,
+    )
+    scene.run.close()
+  }
 })
 
 test('a client that reads nothing holds up no transaction of others on its slots', () => {

@@ -36,7 +36,12 @@ for (const [profile, at, most] of [
       )
       const trips = Math.floor((scene.run.clock.now() - startedMs) / ROUND_TRIP_MS)
       const locks = profile !== 'store' && use.some((command) => LOCKING.test(command))
-      assert.ok(trips <= (locks ? MOST_WITH_LOCKS : most), `${trips} round trips for ${use.join(', ')}`)
+      // With so few slots, a write of the pipeline changes a slot of MGET, which is then repeated.
+      const repeats = profile === 'cache' && use.length > 1 && use.some((command) => command.startsWith('MGET'))
+      assert.ok(
+        trips <= (locks ? MOST_WITH_LOCKS : most + (repeats ? 3 : 0)),
+        `${trips} round trips for ${use.join(', ')}`,
+      )
     }
     scene.run.close()
   })

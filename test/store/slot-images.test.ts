@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { decodeEntries } from '../../src/cache/remote/call-parts.ts'
+import { decodeEntries } from '../../src/cache/remote/call-codecs.ts'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { slotOf } from '../../src/model/slot.ts'

@@ -1,5 +1,7 @@
 /** A simulated cache, for tests of requests over several slots. */
-import { CallKind } from '../../src/generated/peer.ts'
+import { EXTEND_LOCK, LOCK, PROGRESS, RECORD, RECOVER } from '../../src/cache/remote/lock-calls.ts'
+import { PARTS } from '../../src/cache/remote/part-calls.ts'
+import type { Codec } from '../../src/lib/protobuf.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { Calls } from '../../src/transport/calls.ts'
 import type { Instance } from './cluster.ts'
@@ -73,14 +75,18 @@ export class TransactionScene extends PipelineScene {
     this.run.runUntil(() => this.#loops === 0, 30_000, 'the last replies')
   }
 
-  /** Replaces a member by one that, like version 0.7.0, does not know the newer calls for locks. */
+  /** Replaces a member by one that, like version 0.8.0, keeps no commit records. */
   downgrade({ name }: Instance): void {
     const { handle } = Calls.prototype
     let isStopped = false
     this.run.stop(name, () => (isStopped = true))
     this.run.runUntil(() => isStopped, 60_000, 'the stop')
     Calls.prototype.handle = function (kind, handler) {
-      if (kind !== CallKind.PARTS && kind !== CallKind.EXTEND_LOCK) handle.call(this, kind, handler)
+      const response = [PARTS, LOCK, EXTEND_LOCK].find((call) => call.kind === kind)?.response as Codec<object>
+      const strip = (body: Buffer): Buffer => response.encode(Object.assign(response.decode(body), { recovers: false }))
+      if (response !== undefined)
+        handle.call(this, kind, (from, body, respond) => handler(from, body, (one) => respond?.(strip(one))))
+      else if (![RECORD, RECOVER, PROGRESS].some((call) => call.kind === kind)) handle.call(this, kind, handler)
     }
     try {
       this.run.start(name)

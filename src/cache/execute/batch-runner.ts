@@ -160,13 +160,12 @@ export class BatchRunner {
       if (!ownership.executes(slot[i] as number) || store.mayHaveLeases(slot[i] as number)) return false
       if (!ownership.copiesHaveSpace(slot[i] as number) || this.#router.hasQueue(slot[i] as number)) return false
     }
+    if (!ownership.haveSameReplicas(slot.subarray(0, count))) return false
     return store.unit.run('undecided', () => {
       for (let i = 0; i < count; i++) {
         if (!this.#set(batch, i, nowMs)) return false
         store.unit.decide('admitted')
       }
-      const slots = slot.subarray(0, count)
-      if (slots.some((other) => other !== slot[0])) this.#operations.changes?.changed(slots)
       this.#counters.localTotal += count
       this.#counters.setsTotal += count
       return true

@@ -18,6 +18,7 @@ import type { Context } from '../context.ts'
 import type { Executor, Finished } from '../execute/executor.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
 import { writeOfFunction } from '../execute/write-gate.ts'
+import { claimOf } from '../locks/primary/locked-keys.ts'
 import type { AckMode } from '../operation.ts'
 import { MAX_UNIT_RESULT_BYTES } from '../response-room.ts'
 import type { MessageWait } from './message-wait.ts'
@@ -42,22 +43,27 @@ interface FunctionCall {
   readonly keys: readonly Buffer[]
   readonly body: Buffer
   readonly origin: string
+  readonly keyUse?: AtomicRequest['keyUse']
 }
+
+const KEY_USES = [undefined, 'named', 'repeatable'] as const
 
 /**
  * A call of kind `CallKind.FUNCTION`:
  *
  *     u16 slot | u32 ms to wait | u48 count of the response window | u8 ack | u8 stores
- *     | u32 n | n x (u32 length | key) | u32 length | body | text origin
+ *     | u32 n | n x (u32 length | key) | u32 length | body | text origin | [u8 use of keys]
  *
- * `stores` is 1 if the request may need memory, 2 if it is known to only read, and otherwise 0.
+ * `stores` is 1 if the request may need memory, 2 if it is known to only read, and otherwise 0. The
+ * use of keys is 1 for `named`, and 2 for `repeatable`.
  */
 export function encodeFunction(call: FunctionCall): Buffer {
-  const { slot, timeoutMs, heardBytes, ack, stores, isReadOnly, keys, body, origin } = call
+  const { slot, timeoutMs, heardBytes, ack, stores, isReadOnly, keys, body, origin, keyUse } = call
   const writer = new ByteWriter(256).u16(slot).u32(timeoutMs).u48(heardBytes).u8(ack)
   writer.u8(stores ? 1 : isReadOnly ? 2 : 0).u32(keys.length)
   for (const key of keys) writer.block(key)
-  return writer.block(body).text(origin).view()
+  writer.block(body).text(origin)
+  return (keyUse === undefined ? writer : writer.u8(KEY_USES.indexOf(keyUse))).view()
 }
 
 /** Decodes a call from a copy of `bytes`. Throws a `MalformedError`. */
@@ -76,6 +82,7 @@ export function decodeFunction(bytes: Buffer): FunctionCall {
     keys,
     body: reader.block(),
     origin: reader.text(),
+    ...(reader.remaining > 0 && { keyUse: KEY_USES[reader.u8()] }),
   }
   return stores === 2 ? { ...call, isReadOnly: true } : call
 }
@@ -87,6 +94,16 @@ export type RunUnit = (
   isRepeat?: boolean,
 ) => Promise<void> | void
 
+/**
+ * Calls `run` on working copies of keys in a locked slot. Returns the function that applies its
+ * writes, or `null` if it has needed a locked key.
+ */
+export type RunBesideLocks = (
+  slot: number,
+  writes: boolean,
+  run: (operations: OperationRunner) => void,
+) => (() => CacheError | null) | null
+
 export class AtomicRequests {
   readonly #context: Context
   readonly #router: RequestRouter
@@ -94,6 +111,7 @@ export class AtomicRequests {
   readonly #messages: MessageWait
   readonly #runUnit: RunUnit
   handler: AtomicHandler | null = null
+  besideLocks: RunBesideLocks = () => null
 
   constructor(context: Context, router: RequestRouter, executor: Executor, messages: MessageWait, runUnit: RunUnit) {
     const { calls, clock } = context
@@ -112,7 +130,8 @@ export class AtomicRequests {
 
   /** Builds the request that brings a script or transaction of a client to the slot's primary. */
   requestFor(request: AtomicRequest, slot: number): RemoteRequest {
-    const { keys, ack, requester, room = null, timing = null, origin, stores, isReadOnly = false, onResult } = request
+    const { keys, ack, requester, room = null, timing = null, origin, stores, isReadOnly = false } = request
+    const { keyUse, onResult } = request
     const done: Finished = (error) => {
       remote.onEnd?.()
       request.done(error)
@@ -120,6 +139,7 @@ export class AtomicRequests {
     const remote: RemoteRequest = {
       kind: CallKind.FUNCTION,
       slot,
+      claim: claimOfFunction(request),
       bytes: bytesOf(keys),
       timing,
       writes: true,
@@ -131,8 +151,23 @@ export class AtomicRequests {
       requester,
       room,
       execute: (confirmMs) => this.execute(request, slot, ack, confirmMs, timing, done),
+      executeBesideLocks:
+        keyUse === 'repeatable'
+          ? (confirmMs) => this.#executeBesideLocks(request, slot, ack, confirmMs, timing, done)
+          : undefined,
       encode: (timeoutMs, _sentMs, heardBytes) =>
-        encodeFunction({ slot, timeoutMs, heardBytes, ack, stores, isReadOnly, keys, body: request.encode(), origin }),
+        encodeFunction({
+          slot,
+          timeoutMs,
+          heardBytes,
+          ack,
+          stores,
+          isReadOnly,
+          keys,
+          body: request.encode(),
+          origin,
+          keyUse,
+        }),
       onResponse: (reader) => {
         onResult(reader.block())
         readTiming(reader, timing)
@@ -172,6 +207,25 @@ export class AtomicRequests {
     })
   }
 
+  /** Like `execute`. See `Request.executeBesideLocks`. */
+  #executeBesideLocks(
+    request: Parameters<RunUnit>[1] & Pick<AtomicRequest, 'isReadOnly'>,
+    slot: number,
+    ack: AckMode,
+    confirmMs: number,
+    timing: Timing | null,
+    done: Finished,
+  ): boolean {
+    const apply = this.besideLocks(slot, !request.isReadOnly, (operations) => void this.#runUnit(operations, request))
+    if (apply === null) return false
+    let failure: CacheError | null = null
+    const run = (): void => {
+      failure = apply()
+    }
+    this.#executor.runFunction(run, slot, ack, confirmMs, timing, (error) => done(error ?? failure))
+    return true
+  }
+
   /**
    * Finishes a script that has paused and continues asynchronously. The promise `rest` resolves
    * when the script ends. The slot stays locked until then. Afterwards, this method waits until the
@@ -202,15 +256,15 @@ export class AtomicRequests {
     const { slot, heardBytes, ack, stores, keys, body, origin } = call
     const { handler } = this
     const [first] = keys
-    const execute = (confirmMs: number): void => {
+    const execute = (confirmMs: number, isBesideLocks: boolean = false): boolean => {
       if (handler === null || first === undefined) {
         respond(encodeError(new CacheError('INTERNAL', 'this member cannot execute the function')))
-        return
+        return true
       }
       const window = this.#router.responseWindow(from)
       if (!window.admits(heardBytes)) {
         respond(encodeWindowFull(window.sentBytes))
-        return
+        return true
       }
       let result: Buffer = Buffer.of()
       const keep = (produced: Buffer): void => {
@@ -221,7 +275,8 @@ export class AtomicRequests {
         const produced = handler(body, keys, execute, databaseOf(first, 0))
         return produced instanceof Promise ? produced.then(keep) : keep(produced)
       }
-      this.execute({ origin, stores, run }, slot, ack as AckMode, confirmMs, timing, (error) => {
+      const request = { origin, stores, run, isReadOnly: call.isReadOnly === true }
+      const done: Finished = (error) => {
         window.sent(result.length)
         if (error !== null) respond(encodeError(error, timing))
         else if (result.length > MAX_UNIT_RESULT_BYTES)
@@ -233,12 +288,25 @@ export class AtomicRequests {
               timing,
             ).view(),
           )
-      })
+      }
+      if (!isBesideLocks) this.execute(request, slot, ack as AckMode, confirmMs, timing, done)
+      else if (!this.#executeBesideLocks(request, slot, ack as AckMode, confirmMs, timing, done)) {
+        window.produced(result.length, 0)
+        return false
+      }
+      return true
     }
     const fail = this.#router.refusal(slot, respond)
     const bytes = bytesOf(keys) + body.length
-    return { slot, bytes, write: writeOfFunction(call, [slot], bytes), timing, execute, fail }
+    const executeBesideLocks =
+      call.keyUse === 'repeatable' ? (confirmMs: number) => execute(confirmMs, true) : undefined
+    const write = writeOfFunction(call, [slot], bytes)
+    return { slot, claim: claimOfFunction(call), bytes, write, timing, execute, executeBesideLocks, fail }
   }
+}
+
+function claimOfFunction({ keys, isReadOnly, keyUse }: Pick<FunctionCall, 'keys' | 'isReadOnly' | 'keyUse'>) {
+  return () => claimOf(!isReadOnly, keyUse === 'named' ? keys : null)
 }
 
 function bytesOf(keys: readonly Buffer[]): number {

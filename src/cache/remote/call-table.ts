@@ -34,7 +34,7 @@ import type { Stamp } from '../../model/version.ts'
 import type { ScannedKey } from '../cache.ts'
 import { IMAGE_PIECE_BYTES, MAX_IMAGE_PAGE_BYTES, MAX_PART_ENTRIES } from '../options.ts'
 import type { MemberStats } from '../topology/topology.ts'
-import { call, type Reply, reply } from './call-parts.ts'
+import { call, type Reply, reply } from './call-codecs.ts'
 import type { Call } from './member-calls.ts'
 
 /**

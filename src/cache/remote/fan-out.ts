@@ -17,7 +17,7 @@ import { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../context.ts'
 import { isCutOff, writesRefused } from '../execute/operation-check.ts'
 import { FAN_OUT_RETRY_MS, MOVING_MS, REPLAN_MS } from '../options.ts'
-import type { Reply } from './call-parts.ts'
+import type { Reply } from './call-codecs.ts'
 import type { FanOutCall } from './call-table.ts'
 import { gather, MemberCalls } from './member-calls.ts'
 

@@ -15,7 +15,7 @@ import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
 import type { EventCode } from '../../model/key-event.ts'
 import { NOTHING, stampFromProto } from '../../model/proto-values.ts'
 import type { Version } from '../../model/version.ts'
-import { call, decodeEntries, reply } from './call-parts.ts'
+import { call, decodeEntries, reply } from './call-codecs.ts'
 import { errorCode } from './operation-messages.ts'
 
 interface KeyVersion extends Version {
@@ -52,6 +52,8 @@ export interface Locked {
   readonly isFull: boolean
   /** The primary refuses writes, because its volume is full or failing. */
   readonly isDiskFailing?: boolean | undefined
+  /** The primary keeps commit records and writes commit marks. Version 0.8.0 does not. */
+  readonly recovers?: boolean | undefined
 }
 
 const locked: Codec<Locked> = {
@@ -69,7 +71,7 @@ const locked: Codec<Locked> = {
     return encodeWithBulk(proto.LockResponse, message, [write])
   },
   decode: (bytes) => {
-    const { entries, remote, leases, missing, isFull, isDiskFailing } = decode(proto.LockResponse, bytes)
+    const { entries, remote, leases, missing, isFull, isDiskFailing, recovers } = decode(proto.LockResponse, bytes)
     return {
       entries: decodeEntries(entries),
       remote: remote.map(({ entry, valueBytes }) => ({ entry: entryFromBytes(entry), bytes: valueBytes })),
@@ -77,6 +79,7 @@ const locked: Codec<Locked> = {
       missing: missing.map(versionFromProto),
       isFull,
       ...(isDiskFailing && { isDiskFailing }),
+      ...(recovers && { recovers }),
     }
   },
 }
@@ -164,7 +167,7 @@ export interface LockedWrite {
 }
 
 const commit: Codec<Omit<proto.UnlockRequest, 'writes' | 'entries'> & { readonly writes: readonly LockedWrite[] }> = {
-  encode: ({ id, ack, ackMs, idleKeys, writes }) => {
+  encode: ({ writes, ...fields }) => {
     const heads = writes.map(({ event, origin, delta }) => ({ event, origin, hasDelta: delta !== null }))
     const write = (writer: ByteWriter): void => {
       for (const { entry, delta } of writes) {
@@ -172,10 +175,10 @@ const commit: Codec<Omit<proto.UnlockRequest, 'writes' | 'entries'> & { readonly
         if (delta !== null) encodeDelta(writer, delta)
       }
     }
-    return encodeWithBulk(proto.UnlockRequest, { id, ack, ackMs, idleKeys, writes: heads, entries: NO_BYTES }, [write])
+    return encodeWithBulk(proto.UnlockRequest, { ...fields, writes: heads, entries: NO_BYTES }, [write])
   },
   decode: (bytes) => {
-    const { id, ack, ackMs, idleKeys, writes: heads, entries } = decode(proto.UnlockRequest, bytes)
+    const { id, ack, ackMs, idleKeys, record, isDecided, writes: heads, entries } = decode(proto.UnlockRequest, bytes)
     const reader = new ByteReader(entries)
     const writes = heads.map(({ event, origin, hasDelta }) => ({
       entry: decodeEntry(reader, new Entry()),
@@ -183,8 +186,12 @@ const commit: Codec<Omit<proto.UnlockRequest, 'writes' | 'entries'> & { readonly
       origin: shortText(origin),
       delta: hasDelta ? decodeDelta(reader, new Delta()) : null,
     }))
-    return { id, ack, ackMs, idleKeys, writes }
+    return { id, ack, ackMs, idleKeys, writes, ...(record && { record }), ...(isDecided && { isDecided }) }
   },
 }
 
 export const UNLOCK = call(CallKind.UNLOCK, commit, reply(NOTHING))
+
+export const RECORD = call(CallKind.RECORD, codecOf(proto.CommitRecord), reply(NOTHING))
+export const RECOVER = call(CallKind.RECOVER, codecOf(proto.RecoveryRequest), codecOf(proto.RecoveryResponse))
+export const PROGRESS = call(CallKind.PROGRESS, codecOf(proto.ProgressRequest), codecOf(proto.ProgressResponse))

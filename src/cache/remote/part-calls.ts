@@ -1,12 +1,13 @@
 /**
- * The call that locks slots and executes the parts of requests on them (`locks/parts.ts`).
+ * The call that locks slots and executes the parts of requests on them (`locks/request.ts`).
  *
- *     call      text id | u8 flags (1 writes, 2 keeps the lock) | u8 ack | u32 ms to wait |
- *               u48 count of the response window | u16 n | n x u16 slot to lock |
- *               u32 n | n x u32 hash of a key |
- *               u32 n | n x (u8 flags (1 no touch, 2 no values, 4 repeat) | u16 slot | text origin |
- *               block)
- *     response  u8 0 | u8 flags (1 full, 2 disk failing) | u48 count of the response window |
+ *     call      text id | u8 flags (1 writes, 2 keeps the lock, 4 has a record, 8 has size guards) |
+ *               u8 ack | u32 ms to wait | u48 count of the response window |
+ *               u16 n | n x u16 slot to lock | u32 n | n x u32 hash of a key |
+ *               u32 n | n x (u8 flags (1 no touch, 2 no values, 4 repeat, 8 operations) | u16 slot |
+ *               text origin | block) | [block CommitRecord] | [u32 n | n x (block key | u32)]
+ *     response  u8 0 | u8 flags (1 full, 2 disk failing, 4 recovers, 8 near a limit) |
+ *               u48 count of the response window |
  *               u32 n | n x block result | [u8 3 | text code | block message: not confirmed]
  *       refused u8 2 | u16 n | n x (term | u16 n | n x u16 slot that has this term)
  *       error   u8 3 | text code | block message
@@ -19,8 +20,9 @@ import type { Codec } from '../../lib/protobuf.ts'
 import { CacheError } from '../../model/errors.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
+import type { Guard } from '../locks/request.ts'
 import { AckMode } from '../operation.ts'
-import { call } from './call-parts.ts'
+import { call } from './call-codecs.ts'
 import { ResponseStatus, readError, writeError } from './operation-messages.ts'
 
 export interface SentPart {
@@ -30,6 +32,8 @@ export interface SentPart {
   readonly isRepeat: boolean
   /** True if the reply has no memory for further values. Commands that return one are refused. */
   readonly refusesValues: boolean
+  /** See `Part.isOperations`. */
+  readonly isOperations?: boolean | undefined
   readonly body: Buffer
 }
 
@@ -49,6 +53,10 @@ export interface PartsCall {
   /** See `ResponseWindow.heardBytes`. */
   readonly heardBytes: number
   readonly parts: readonly SentPart[]
+  /** An encoded `CommitRecord`. The primary executes the parts only if it accepts this record. */
+  readonly record?: Buffer | undefined
+  /** For a new lock. If a value has the size of its guard, the primary executes nothing. */
+  readonly guards?: readonly Guard[] | undefined
 }
 
 export interface PartResults {
@@ -59,11 +67,14 @@ export interface PartResults {
   /** If one of these is true in the response to a request for a lock, no part was executed. */
   readonly isFull: boolean
   readonly isDiskFailing: boolean
+  readonly isNearLimit?: boolean | undefined
+  /** See `Locked.recovers`. */
+  readonly recovers?: boolean | undefined
   /** See `ResponseWindow.sentBytes`. */
   readonly sentBytes: number
 }
 
-/** Nothing was executed, and the caller has no lock. `moved` has the slots of other primaries. */
+/** Nothing was executed. `moved` has the slots of other primaries. */
 export interface Refusal {
   readonly moved: ReadonlyMap<Term, readonly number[]>
 }
@@ -72,30 +83,40 @@ export type PartsResponse = PartResults | Refusal | CacheError
 
 const WRITES = 1
 const KEEPS_LOCK = 2
+const HAS_RECORD = 4
+const HAS_GUARDS = 8
 const NO_TOUCH = 1
 const REFUSES_VALUES = 2
 const REPEAT = 4
+const OPERATIONS = 8
 const FULL = 1
 const DISK_FAILING = 2
+const RECOVERS = 4
+const NEAR_LIMIT = 8
 /** Upper bounds for the fixed fields of a message, and of each part. */
 const HEAD_BYTES = 96
 const PART_HEAD_BYTES = 8
 
 const request: Codec<PartsCall> = {
-  encode: ({ id, slots, keyHashes, waitMs, writes, keepsLock, ack, heardBytes, parts }) => {
+  encode: ({ id, slots, keyHashes, waitMs, writes, keepsLock, ack, heardBytes, parts, record, guards }) => {
     const bytes = parts.reduce(
       (sum, { body }) => sum + PART_HEAD_BYTES + body.length,
-      HEAD_BYTES + 2 * slots.length + 4 * keyHashes.length,
+      HEAD_BYTES + 2 * slots.length + 4 * keyHashes.length + (record?.length ?? 0),
     )
-    const writer = new ByteWriter(bytes).text(id).u8((writes ? WRITES : 0) | (keepsLock ? KEEPS_LOCK : 0))
+    const appended = (record ? HAS_RECORD : 0) | (guards ? HAS_GUARDS : 0)
+    const writer = new ByteWriter(bytes).text(id).u8((writes ? WRITES : 0) | (keepsLock ? KEEPS_LOCK : 0) | appended)
     writeSlots(writer.u8(ack).u32(waitMs).u48(heardBytes), slots)
     writer.u32(keyHashes.length)
     for (const hash of keyHashes) writer.u32(hash)
     writer.u32(parts.length)
-    for (const { slot, origin, noTouch, isRepeat, refusesValues, body } of parts) {
-      writer.u8((noTouch ? NO_TOUCH : 0) | (refusesValues ? REFUSES_VALUES : 0) | (isRepeat ? REPEAT : 0))
+    for (const { slot, origin, noTouch, isRepeat, refusesValues, isOperations, body } of parts) {
+      const bits = (noTouch ? NO_TOUCH : 0) | (refusesValues ? REFUSES_VALUES : 0) | (isRepeat ? REPEAT : 0)
+      writer.u8(bits | (isOperations ? OPERATIONS : 0))
       writer.u16(slot).text(origin).block(body)
     }
+    if (record) writer.block(record)
+    if (guards) writer.u32(guards.length)
+    for (const [key, bytes] of guards ?? []) writer.block(key).u32(bytes)
     return writer.view()
   },
   decode: (bytes) => {
@@ -108,17 +129,21 @@ const request: Codec<PartsCall> = {
     const parts: SentPart[] = []
     for (let left = reader.u32(); left > 0; left--) {
       const bits = reader.u8()
-      parts.push({
+      const part: SentPart = {
         slot: readSlot(reader),
         origin: reader.text(),
         noTouch: (bits & NO_TOUCH) !== 0,
         isRepeat: (bits & REPEAT) !== 0,
         refusesValues: (bits & REFUSES_VALUES) !== 0,
         body: reader.block(),
-      })
+      }
+      parts.push((bits & OPERATIONS) === 0 ? part : Object.assign(part, { isOperations: true }))
     }
     const [writes, keepsLock] = [(flags & WRITES) !== 0, (flags & KEEPS_LOCK) !== 0]
-    return { id, slots, keyHashes, waitMs, writes, keepsLock, ack: ack as AckMode, heardBytes, parts }
+    const call: PartsCall = { id, slots, keyHashes, waitMs, writes, keepsLock, ack: ack as AckMode, heardBytes, parts }
+    if ((flags & HAS_RECORD) !== 0) Object.assign(call, { record: reader.block() })
+    if ((flags & HAS_GUARDS) !== 0) Object.assign(call, { guards: readGuards(reader) })
+    return call
   },
 }
 
@@ -133,9 +158,10 @@ const response: Codec<PartsResponse> = {
       }
       return writer.view()
     }
-    const { results, error, isFull, isDiskFailing, sentBytes } = value
+    const { results, error, isFull, isDiskFailing, isNearLimit, recovers, sentBytes } = value
     const writer = new ByteWriter(results.reduce((sum, { length }) => sum + PART_HEAD_BYTES + length, HEAD_BYTES))
-    writer.u8(ResponseStatus.Done).u8((isFull ? FULL : 0) | (isDiskFailing ? DISK_FAILING : 0))
+    const obstacles = (isFull ? FULL : 0) | (isDiskFailing ? DISK_FAILING : 0) | (isNearLimit ? NEAR_LIMIT : 0)
+    writer.u8(ResponseStatus.Done).u8(obstacles | (recovers ? RECOVERS : 0))
     writer.u48(sentBytes).u32(results.length)
     for (const result of results) writer.block(result)
     return (error === null ? writer : writeError(writer, error)).view()
@@ -154,11 +180,19 @@ const response: Codec<PartsResponse> = {
     const results: Buffer[] = []
     for (let left = reader.u32(); left > 0; left--) results.push(reader.block())
     const error = reader.remaining > 0 && reader.u8() === ResponseStatus.Error ? readError(reader) : null
-    return { results, error, isFull: (flags & FULL) !== 0, isDiskFailing: (flags & DISK_FAILING) !== 0, sentBytes }
+    const [isFull, isDiskFailing] = [(flags & FULL) !== 0, (flags & DISK_FAILING) !== 0]
+    const value = { results, error, isFull, isDiskFailing, sentBytes }
+    return (flags & RECOVERS) === 0 ? value : { ...value, recovers: true, isNearLimit: (flags & NEAR_LIMIT) !== 0 }
   },
 }
 
 export const PARTS = call(CallKind.PARTS, request, response)
+
+function readGuards(reader: ByteReader): Guard[] {
+  const guards: Guard[] = []
+  for (let left = reader.u32(); left > 0; left--) guards.push([reader.block(), reader.u32()])
+  return guards
+}
 
 function writeSlots(writer: ByteWriter, slots: readonly number[]): void {
   writer.u16(slots.length)

@@ -9,33 +9,43 @@
  *     command   u8 database | block script, or empty | u32 x block: its keys, or the arguments
  *     result    u8 0, 1 if a watched key has changed, or 2 after an exception | block replies
  */
-import type { Cache, Execute } from '../../cache/cache.ts'
+import type { AtomicRequest, Cache, Execute } from '../../cache/cache.ts'
+import { ReadCheck } from '../../cache/locks/read-check.ts'
 import { executeMany } from '../../cache/many-operations.ts'
-import { AckMode, Condition, copyOutcome, Op, Operation, type Outcome, operationRow } from '../../cache/operation.ts'
+import {
+  AckMode,
+  Condition,
+  copyOutcome,
+  Flag,
+  Op,
+  Operation,
+  type Outcome,
+  operationRow,
+} from '../../cache/operation.ts'
 import { MAX_LOCKED_KEYS } from '../../cache/options.ts'
 import { MAX_UNIT_RESULT_BYTES, SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
-import { MAX_RESULT_BYTES } from '../../collections/index.ts'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { budget, Cost } from '../../model/command-budget.ts'
 import { CacheError, type Done, failureOf, isLimit } from '../../model/errors.ts'
-import { slotIn, slotOf } from '../../model/slot.ts'
-import { DATABASES, storedKey } from '../../model/stored-key.ts'
+import { slotOf } from '../../model/slot.ts'
+import { DATABASES } from '../../model/stored-key.ts'
 import { rethrowIfFatal } from '../../requests/error-boundary.ts'
-import { MAX_MEMORY_BYTES } from '../../scripting/index.ts'
+import { MAX_MEMORY_BYTES, TOO_LONG } from '../../scripting/index.ts'
 import { type Arguments, argumentsOf, readArguments } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
 import { errorOf, type Protocol, type ReplyWriter } from '../reply-writer.ts'
 import { splitReadKeys } from '../session/read-keys.ts'
 import type { PreparedScript, ScriptUnit, Session, Watch } from '../session/session.ts'
-import type { OneOperation, SavedOutcome } from '../table/command.ts'
+import type { AtomicCommand, OneOperation, SavedOutcome } from '../table/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../table/command-table.ts'
-import { keyAfter } from '../table/key-positions.ts'
 import { errorText, NO_ROOM_FOR_REPLY, outcomeBytes, writeCacheError } from '../table/outcome-reply.ts'
 import { CommandReply } from './command-reply.ts'
+import { wayOfCommand } from './command-way.ts'
 import { AFTER_REFUSAL, isLimitError } from './limit-errors.ts'
 import { isLong, LongCommand, UNIT_PART_KEYS } from './long-command.ts'
 import { adaptTo } from './pipeline.ts'
+import { findsKeys, keysOf, mayWrite, storedKeysOf, type UnitCommand, usesOtherKeys } from './unit-command.ts'
 
 /**
  * The first byte of an atomic request between members tells its type. This value marks a list of
@@ -57,14 +67,12 @@ const SHORT_REPLY_BYTES = 256
  */
 const SCRIPT_REPLY_BYTES = MAX_MEMORY_BYTES / 2
 
-/** A command on keys that is executed as part of an atomic unit. */
-export interface UnitCommand {
-  readonly command: ResolvedCommand
-  readonly args: Arguments
-  readonly database: number
-  /** The script to run, if the command is EVAL or one of its variants. */
-  readonly script?: PreparedScript
-}
+/** A script without keys has called a command that asks all members. Nothing was written. */
+export const ASKS_MEMBERS: CacheError = new CacheError('TRY_AGAIN', 'the script needs all members')
+const SCRIPT_STOPPED = new CacheError(
+  'COMMAND_TOO_COSTLY',
+  'a script ran for too long and was stopped: nothing was written',
+)
 
 export interface AtomicCall {
   readonly session: Session
@@ -124,38 +132,31 @@ export class AtomicCommands {
     this.#logger = logger
   }
 
-  /**
-   * Executes a call of one command outside a transaction. If the command has `steps` and its keys
-   * are in several slots, each operation goes to its own primary, and no slot is locked.
-   */
+  /** Executes a call of one command outside a transaction. */
   runAlone(call: AtomicCall, done: AtomicDone): void {
-    const { session, protocol } = call
-    const { cache, clock, boundary, unreportedError } = session
-    const { room } = session
-    const one = call.commands.at(0) as UnitCommand
-    const { action, writes } = one.command
-    if (unreportedError !== null && action.kind === 'atomic' && action.group !== undefined) {
-      session.unreportedError = null
-      const message = `the last XREADGROUP may have delivered more than it returned: ${unreportedError.message}`
-      done(new CacheError('OUTCOME_UNKNOWN', message), null)
-      return
-    }
-    if (
-      action.kind !== 'atomic' ||
-      action.steps === undefined ||
-      cache.cluster.alone ||
-      slotOfCommand(one) !== null ||
-      (writes && repeatsKey(one))
-    ) {
+    const { session } = call
+    if (wayOfCommand(session, call.commands[0] as UnitCommand) === 'checked') this.#readInSteps(call, done)
+    else {
       session.order.expect(1)
       this.run(call, done)
-      return
     }
+  }
+
+  /** Sends each operation of a command with `steps` to its own primary, without locks. */
+  #readInSteps(call: AtomicCall, done: AtomicDone): void {
+    const { session, protocol } = call
+    const { cache, clock, boundary } = session
+    const { command, args } = call.commands[0] as UnitCommand
     const reply = new CommandReply(protocol)
-    const steps = action.steps(one.args, reply.writer)
+    const steps = ((command.action as AtomicCommand).steps as NonNullable<AtomicCommand['steps']>)(args, reply.writer)
     const outcomes = new Map<Operation, Outcome>()
+    const check = new ReadCheck(clock)
     const advance = (failure: CacheError | null): void => {
-      if (room !== null) room.capBytes = null
+      if (failure !== null) check.failed(failure)
+      if (check.mustRepeat) {
+        this.run(call, done)
+        return
+      }
       let operations: readonly Operation[] | null = null
       try {
         const step = steps.next((operation) => {
@@ -164,7 +165,6 @@ export class AtomicCommands {
           return outcome
         })
         if (!step.done) operations = step.value
-        else session.unreportedError ??= step.value
       } catch (error) {
         if (error instanceof CacheError && error.code === 'TRY_AGAIN') {
           done(error, null)
@@ -177,37 +177,55 @@ export class AtomicCommands {
     }
     const execute = (operations: readonly Operation[]): void => {
       for (const operation of operations) {
-        adaptTo(session, operation, writes, cache)
+        adaptTo(session, operation, false, cache)
+        operation.flags |= Flag.WantChange
         // A blocked command is woken by a change at the primary, which a replica may still lack.
         operation.maxStaleMs = 0
       }
-      const save = (i: number, outcome: Outcome): void =>
-        void outcomes.set(operations[i] as Operation, copyOutcome(outcome))
-      // The result of a write cannot be dropped, so the limit must apply before it is executed.
-      if (writes && room !== null) room.capBytes = MAX_RESULT_BYTES
+      const save = (i: number, outcome: Outcome): void => {
+        check.saw(outcome)
+        outcomes.set(operations[i] as Operation, copyOutcome(outcome))
+      }
       executeMany(cache, clock, operations, boundary.around(save), boundary.around(advance))
     }
     advance(null)
+  }
+
+  /** Executes commands without scripts, for a request that could not be executed in parts. */
+  runWhole({ session, protocol, commands }: AtomicCall, execute: Execute): readonly Buffer[] | null {
+    const unit = { execute, database: session.database, spansSlots: true, effects: [] }
+    const result = this.#guarded(() => this.#execute({ protocol, commands, watches: [] }, session.cache, unit))
+    return typeof result === 'number' ? null : result
   }
 
   run(call: AtomicCall, done: AtomicDone): void {
     const { session, commands, watches } = call
     const { cache } = session
     const { room } = session
-    const keys = call.route === undefined ? keysToLock(commands) : [call.route]
+    const named = commands.filter((one) => !findsKeys(session, one))
+    const keyless = named.length < commands.length ? { usesKeys: false, asksMembers: false } : undefined
+    const keys = call.route === undefined ? keysToLock(named) : [call.route]
     for (const { key } of watches) keys.push(key)
     if (commands.some(({ command }) => command.writes)) {
       session.writes(cache)
       session.writtenSlots = null
     }
-    const spansSlots = commands.some(({ script }) => script) && new Set(keys.map((key) => slotOf(key))).size > 1
+    const hasScript = commands.some(({ script }) => script)
+    const spansSlots = keyless !== undefined || (hasScript && new Set(keys.map((key) => slotOf(key))).size > 1)
     let result: Result = FAILED
+    const cancellation = (): CacheError | null => {
+      if (keyless === undefined || typeof result === 'number') return null
+      if (keyless.asksMembers) return ASKS_MEMBERS
+      return result.some((reply) => errorOf(reply)?.startsWith(TOO_LONG)) ? SCRIPT_STOPPED : null
+    }
     const effects: ScriptUnit['effects'] = []
     const writes = commands.some(mayWrite)
     const requestBytes = commands.reduce((sum, { args, script }) => sum + args.span + (script?.bytes ?? 0), 0)
     session.order.atomically({
       keys: [],
       storedKeys: keys,
+      keyUse: keyUseOf(call, keys),
+      finding: keyless && { isCancelled: () => cancellation() !== null },
       bytes: requestBytes,
       stores: commands.some(({ command, script }) => command.ifFull !== 'try' || script?.readOnly === false),
       isReadOnly: !writes,
@@ -217,8 +235,9 @@ export class AtomicCommands {
       timing: session.timing,
       origin: session.tracking?.origin ?? '',
       run: (execute) => {
-        const unit = { execute, database: session.database, spansSlots, effects }
+        const unit = { execute, database: session.database, spansSlots, keyless, effects }
         effects.length = 0
+        if (keyless !== undefined) keyless.asksMembers = false
         result = this.#guarded(() => this.#execute(call, cache, unit))
         // Charge large replies to the client's memory, because they may stay in memory until a
         // replica has acknowledged the writes.
@@ -230,8 +249,9 @@ export class AtomicCommands {
         result = decodeResult(received, commands.length)
         if (typeof result !== 'number') result = result.map((one, i) => commands[i]?.script?.received(one) ?? one)
       },
-      done: (error) => {
+      done: (failure) => {
         try {
+          const error = failure ?? cancellation()
           runEffects(effects, error)
           if (error !== null) done(error, null)
           else if (result === FAILED) done(new CacheError('INTERNAL', 'internal error'), null)
@@ -328,40 +348,14 @@ export function runEffects(effects: ScriptUnit['effects'], error: CacheError | n
   if (error?.row.touched !== 'no') for (const { run } of effects) run()
 }
 
+function keyUseOf({ commands, route }: AtomicCall, keys: readonly Buffer[]): AtomicRequest['keyUse'] {
+  if (route !== undefined || keys.length > MAX_LOCKED_KEYS) return undefined
+  if (!commands.some(usesOtherKeys)) return 'named'
+  return commands.every(({ script }) => script?.isRepeatable !== false) ? 'repeatable' : undefined
+}
+
 function bytesOf(replies: readonly Buffer[]): number {
   return replies.reduce((sum, { length }) => sum + length, 0)
-}
-
-export function mayWrite({ command, script }: UnitCommand): boolean {
-  return script === undefined ? command.writes : !script.readOnly
-}
-
-/** Returns copies of the key arguments of a command, without a database prefix. */
-function keysOf({ command, args }: Pick<UnitCommand, 'command' | 'args'>): Buffer[] {
-  const keys: Buffer[] = []
-  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.copy(i))
-  return keys
-}
-
-/**
- * Returns the keys that must be locked for a command, each with its database prefix. For MOVE and
- * COPY, the list includes the destination key in the other database. For a script without keys, it
- * holds one empty key, which routes the script to the slot of its database.
- */
-export function storedKeysOf(one: UnitCommand): Buffer[] {
-  const keys = keysOf(one).map((key) => storedKey(one.database, key))
-  if (keys.length === 0 && one.script !== undefined) return [storedKey(one.database, NO_BYTES)]
-  const { action, name } = one.command
-  if (action.kind !== 'one' || (name !== 'move' && name !== 'copy')) return keys
-  const operation = new Operation()
-  try {
-    action.prepare(one.args, operation)
-    if (operation.targetDatabase !== null) keys.push(storedKey(operation.targetDatabase, operation.valueBytes()))
-  } catch (error) {
-    // Ignore invalid arguments here: the command reports them when it is executed.
-    if (!(error instanceof ReplyError)) throw error
-  }
-  return keys
 }
 
 /**
@@ -380,22 +374,6 @@ function keysToLock(commands: readonly UnitCommand[]): Buffer[] {
     }
   }
   return keys
-}
-
-/** Returns the slot of a command's keys, or `null` if they are in several slots. */
-export function slotOfCommand(one: UnitCommand): number | null {
-  const { command, args, database } = one
-  if (command.name === 'move' || command.name === 'copy') {
-    const [first, ...others] = storedKeysOf(one).map((key) => slotOf(key))
-    return others.every((other) => other === first) ? (first as number) : null
-  }
-  let slot: number | null = null
-  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) {
-    const own = slotIn(database, args.buffer, args.start(i), args.end(i))
-    if (slot !== null && own !== slot) return null
-    slot = own
-  }
-  return slot ?? slotIn(database, NO_BYTES)
 }
 
 /** Executes a command on keys with `execute`, and writes its reply. */
@@ -524,10 +502,4 @@ export function decodeResult(result: Buffer, commands: number): Result {
   const replies: Buffer[] = []
   while (replies.length < commands) replies.push(reader.block())
   return replies
-}
-
-/** Whether a key occurs twice. Only an atomic unit keeps the order of the operations on it. */
-function repeatsKey(one: UnitCommand): boolean {
-  const keys = storedKeysOf(one)
-  return new Set(keys.map((key) => key.toString('latin1'))).size < keys.length
 }

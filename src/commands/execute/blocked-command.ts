@@ -11,7 +11,8 @@ import type { Attempt, KeyWaiters } from '../../requests/key-waiters.ts'
 import { argumentsOf } from '../arguments.ts'
 import { KEYS_BEFORE_LAST, MOVED_KEYS } from '../table/builders.ts'
 import { keyAfter } from '../table/key-positions.ts'
-import { type AtomicCall, type AtomicCommands, type AtomicDone, slotOfCommand } from './atomic-commands.ts'
+import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.ts'
+import { slotOfCommand } from './unit-command.ts'
 
 const NULL_REPLIES = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((reply) => Buffer.from(reply))
 /**

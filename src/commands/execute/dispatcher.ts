@@ -32,7 +32,7 @@ import type { CommandStats } from './command-stats.ts'
 import { runDirect, runOf } from './direct-command.ts'
 import { type InFlightRequest, NO_ARGUMENTS } from './in-flight-request.ts'
 import { isLong } from './long-command.ts'
-import { executeInParts, executeKeys, type ManyKeysContext } from './many-keys.ts'
+import { executeKeys, executeLong, type ManyKeysContext } from './many-keys.ts'
 import { execAbortOf, MultiQueue, NOT_QUEUED } from './multi-queue.ts'
 import { mayBlock, overlaps, spansSlots } from './overlap.ts'
 import { adaptTo, type Output, Pipeline, type PipelineContext, rememberKeys } from './pipeline.ts'
@@ -380,6 +380,7 @@ export class Dispatcher {
     const request = this.#request as InFlightRequest
     const later = this.#later(request)
     request.bytes += queue.bytes
+    request.rank = queue.rank
     if (queue.messages > 0) this.#pipeline.expectMessages(request, queue.messages)
     // The session does not record which slots a transaction writes to, so the next WAIT must wait
     // for the replicas of all slots.
@@ -594,7 +595,7 @@ export class Dispatcher {
     const { maxManyBytes, maxTransactionBytes } = this.#context
     if (action.atomic) checkKeyCount(command, args, Math.min(maxManyBytes, maxTransactionBytes))
     if (isLong(command, args)) {
-      executeInParts(this.#session, this.#context, command, args, () => this.#later(request))
+      executeLong(this.#session, this.#context, command, args, () => this.#later(request))
       return
     }
     const executed = action.plain === undefined ? 0 : this.#manyInBatches(request, action, action.plain, args)
@@ -631,11 +632,7 @@ export class Dispatcher {
       action.writeReply(this.#pipeline.writerOf(request), NO_OUTCOMES, args, keyBatch.values)
       return null
     }
-    if (executed === 0 || isSharded(this.#cache.database)) return executed
-    // In an unsharded database, MGET must read all its keys atomically. The fast path has read only
-    // some of the keys, so discard those values and execute the whole command again.
-    keyBatch.takeValues()
-    return 0
+    return executed
   }
 
   /**

@@ -15,6 +15,7 @@ import { MAX_LOGGED_BYTES } from '../../observability/slow-log.ts'
 import { Arguments } from '../arguments.ts'
 import type { TrackedRead } from '../session/tracked-client.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
+import { Rank } from '../table/rank.ts'
 import { BufferedReply } from './buffered-reply.ts'
 import type { Lane, OrderedCommand } from './request-order.ts'
 
@@ -57,6 +58,8 @@ export class InFlightRequest implements OrderedCommand {
   silent = false
   lane: Lane | null = null
   mayRepeat = false
+  isSplit = false
+  rank: Rank = Rank.None
   moreLanes: Lane[] | null = null
   /** The memory of the arguments that the command keeps until it has finished. */
   bytes = 0

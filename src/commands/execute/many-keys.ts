@@ -1,19 +1,18 @@
 /**
  * Executes a command that has one operation for each of its keys, such as MGET or DEL.
  *
- * If the command is atomic or its database is unsharded, the operations run as one transaction. So
- * do the writes of a single member. Otherwise MSET locks its slots (`slot-parts.ts`), and DEL is
- * applied slot by slot. Reads run in parallel, and are repeated with locks if they may have seen
- * half of a write (`cache/locks/slot-changes.ts`).
+ * `command-way.ts` says how: as one transaction, in parts (MSET), or slot by slot (DEL). Reads run
+ * in parallel, and are repeated in parts if a slot has changed meanwhile.
  */
-import type { PartedRequest } from '../../cache/locks/parts.ts'
-import { ReadCheck } from '../../cache/locks/slot-changes.ts'
+import type { PartedRequest } from '../../cache/cache.ts'
+import { ReadCheck } from '../../cache/locks/read-check.ts'
+import type { Way } from '../../cache/locks/way.ts'
 import { beginEach, executeMany, worstOf } from '../../cache/many-operations.ts'
 import { copyOutcome, Flag, type OnOutcome, Op, type Operation, type Outcome } from '../../cache/operation.ts'
 import { SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import { afterPartialEffect, type CacheError } from '../../model/errors.ts'
-import { isSharded, slotIn } from '../../model/slot.ts'
+import { slotIn } from '../../model/slot.ts'
 import { storedKey } from '../../model/stored-key.ts'
 import type { Arguments } from '../arguments.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
@@ -21,8 +20,9 @@ import type { Session } from '../session/session.ts'
 import type { DeferredReply, ManyOperations, SavedOutcome } from '../table/command.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 import { errorText, outcomeBytes, replyTooLarge } from '../table/outcome-reply.ts'
-import { type AtomicCommands, slotOfCommand } from './atomic-commands.ts'
+import type { AtomicCommands } from './atomic-commands.ts'
 import { CommandReply } from './command-reply.ts'
+import { wayOfCommand } from './command-way.ts'
 import type { KeyBatch } from './key-batch.ts'
 import { isLong, LongCommand } from './long-command.ts'
 import { adaptTo } from './pipeline.ts'
@@ -47,6 +47,7 @@ type KeysDone = (write: (reply: ReplyWriter) => void) => void
 
 /** What a part of a long command needs to know about the whole. */
 interface Whole {
+  readonly way: Way
   /** True if an earlier part has changed a key. */
   readonly hasWritten: boolean
   /** The check of all parts. The caller repeats the whole command if it fails. */
@@ -59,31 +60,36 @@ interface Whole {
  */
 export function executeKeys(
   session: Session,
-  { keyBatch, maxManyBytes }: ManyKeysContext,
+  context: ManyKeysContext,
   command: ResolvedCommand,
   args: Arguments,
   executed: number,
   done: KeysDone,
   whole: Whole | null = null,
 ): void {
-  const { cache, order, boundary, room, timing } = session
+  const { keyBatch, maxManyBytes } = context
+  const { cache, clock, database, order, boundary, room, timing } = session
   const { writes } = command
   const action = command.action as ManyOperations
-  if (needsLocks(session, command, args)) {
+  const way = whole?.way ?? wayOfCommand(session, { command, args, database })
+  if (way === 'parts') {
     order.expect(1)
-    order.inParts(lockedRequest(session, null, maxManyBytes, command, args, done))
+    order.inParts(lockedRequest(session, null, context, command, args, done))
     return
   }
-  const check = whole === null ? checkOf(session, command, args) : whole.check
-  const batched = executed > 0 ? keyBatch.takeValues() : undefined
-  let held = executed > 0 ? keyBatch.heldBytes : 0
-  const operations = action.prepare(args, cache.limits).slice(executed)
+  const check = whole?.check ?? (way === 'checked' ? new ReadCheck(clock) : null)
+  // A lone operation is cheaper without a transaction.
+  const isUnit = (way === 'unit' && (args.count > 2 || action.atomic)) || way === 'copies'
+  const values = executed > 0 ? keyBatch.takeValues() : undefined
+  // A transaction must read all its keys at once, also those that the fast path has read.
+  const batched = isUnit ? undefined : values
+  let held = batched === undefined ? 0 : keyBatch.heldBytes
+  const operations = action.prepare(args, cache.limits).slice(isUnit ? 0 : executed)
   for (const operation of operations) {
     adaptTo(session, operation, writes, cache)
     if (check !== null) operation.flags |= Flag.WantChange
   }
   const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
-  const isUnit = action.atomic || !isSharded(cache.database) || (writes && operations.length > 1 && cache.cluster.alone)
   let isPartial = whole?.hasWritten === true
   const save = (index: number, outcome: Outcome): void => {
     isPartial ||= outcome.written && !isUnit
@@ -100,7 +106,7 @@ export function executeKeys(
   const finish = (error: CacheError | null): void => {
     try {
       if (whole === null && error === null && held <= maxManyBytes && check?.mustRepeat && !order.isClosed) {
-        cache.executeParts(lockedRequest(session, { room, timing }, maxManyBytes, command, args, done))
+        cache.executeParts(lockedRequest(session, { room, timing }, context, command, args, done))
         return
       }
       done((reply) => {
@@ -121,49 +127,35 @@ export function executeKeys(
     order.expect(operations.length, check !== null)
     for (let at = 1; check !== null && at <= executed; at++)
       order.keepFromWrites(slotIn(cache.database, args.buffer, args.start(at), args.end(at)))
-    executeMany(order, session.clock, operations, save, finish)
+    executeMany(order, clock, operations, save, finish)
   }
-}
-
-/** Whether the command is an MSET whose keys may have several primaries. */
-function needsLocks({ cache, database }: Session, command: ResolvedCommand, args: Arguments): boolean {
-  const { plain } = command.action as ManyOperations
-  return plain === 'set' && !cache.cluster.alone && slotOfCommand({ command, args, database }) === null
-}
-
-/**
- * Returns the check for a command that reads several slots at their primaries, or else `null`. A
- * command that is one transaction, such as LCS, needs no check and cannot be repeated in parts.
- */
-function checkOf(session: Session, command: ResolvedCommand, args: Arguments): ReadCheck | null {
-  const { clock, database, readStaleMs } = session
-  if ((command.action as ManyOperations).atomic) return null
-  const isChecked = !command.writes && readStaleMs === 0 && slotOfCommand({ command, args, database }) === null
-  return isChecked ? new ReadCheck(clock) : null
 }
 
 /** Returns the request that executes a command with locks on all its slots. */
 function lockedRequest(
   session: Session,
   repeat: Repeat | null,
-  maxReplyBytes: number,
+  { atomic, maxManyBytes: maxReplyBytes }: ManyKeysContext,
   command: ResolvedCommand,
   args: Arguments,
   done: KeysDone,
 ): PartedRequest {
   const { database, protocol } = session
-  return new SlotParts(session, protocol, [{ command, args, database }]).request(repeat, (error, [one = NO_BYTES]) =>
-    done((reply) => {
-      session.answering = command
-      if (error !== null) reply.error(errorText(error, command.writes ? Op.Set : Op.Get))
-      else if (one.length > maxReplyBytes) reply.error(replyTooLarge(maxReplyBytes))
-      else reply.encoded(one, false)
-    }),
+  return new SlotParts(session, protocol, [{ command, args, database }]).request(
+    atomic,
+    repeat,
+    (error, [one = NO_BYTES]) =>
+      done((reply) => {
+        session.answering = command
+        if (error !== null) reply.error(errorText(error, command.writes ? Op.Set : Op.Get))
+        else if (one.length > maxReplyBytes) reply.error(replyTooLarge(maxReplyBytes))
+        else reply.encoded(one, false)
+      }),
   )
 }
 
-/** Executes a command with very many keys in parts, one after the other (`long-command.ts`). */
-export function executeInParts(
+/** Executes a command with very many keys in sections, one after the other (`long-command.ts`). */
+export function executeLong(
   session: Session,
   context: ManyKeysContext,
   command: ResolvedCommand,
@@ -175,18 +167,19 @@ export function executeInParts(
   const long = new LongCommand(command, args, cache.limits)
   const runWithLocks = (later: DeferredReply): void =>
     order.inParts(
-      lockedRequest(session, command.writes ? null : session, maxManyBytes, command, args, (write) => {
+      lockedRequest(session, command.writes ? null : session, context, command, args, (write) => {
         write(later.reply)
         later.finish()
       }),
     )
-  if (needsLocks(session, command, args)) {
+  const way = wayOfCommand(session, { command, args, database })
+  if (way === 'parts') {
+    long.checkUnit(long.keys)
     runWithLocks(defer())
     return
   }
-  const isUnit = !isSharded(database) || (command.writes && cache.cluster.alone)
-  const parts = isUnit ? [args].values() : command.writes ? long.bySlot(database) : long.inOrder()
-  const check = checkOf(session, command, args)
+  const parts = way === 'unit' ? [args].values() : command.writes ? long.bySlot(database) : long.inOrder()
+  const check = way === 'checked' ? new ReadCheck(session.clock) : null
   const later = defer()
   const partReply = new CommandReply(protocol)
   const replied = (reply: Buffer): void => {
@@ -223,7 +216,7 @@ export function executeInParts(
         write(partReply.writer)
         replied(partReply.toOwnBuffer())
       }
-      executeKeys(session, context, command, part, 0, finish, { hasWritten: long.hasWritten, check })
+      executeKeys(session, context, command, part, 0, finish, { way, hasWritten: long.hasWritten, check })
     }
   }
   next()

@@ -17,6 +17,7 @@ import type { ResolvedCommand } from '../table/command-table.ts'
 import { failureText } from '../table/failure-reply.ts'
 import { OPERATION_OVERHEAD_BYTES } from '../table/outcome-reply.ts'
 import { denialOf } from '../table/permissions.ts'
+import { Rank } from '../table/rank.ts'
 import { checkArgumentCount } from './admission.ts'
 import type { Queued } from './transaction.ts'
 
@@ -83,6 +84,13 @@ export class MultiQueue {
 
   get writes(): boolean {
     return this.#commands.some(({ writes }) => writes)
+  }
+
+  /** The `Rank` of EXEC. */
+  get rank(): Rank {
+    const [writes, pushes] = [Rank.Write, Rank.Push].map((wanted) => this.#commands.some(({ rank }) => rank === wanted))
+    if (pushes) return writes ? Rank.WriteAndPush : Rank.Push
+    return writes ? Rank.Write : Rank.None
   }
 
   /** The number of queued commands that publish a message. */

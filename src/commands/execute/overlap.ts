@@ -8,8 +8,8 @@ import type { Arguments } from '../arguments.ts'
 import type { Session } from '../session/session.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 import { firstStreamAt, keyAfter } from '../table/key-positions.ts'
-import { slotOfCommand } from './atomic-commands.ts'
 import { isLong } from './long-command.ts'
+import { slotOfCommand } from './unit-command.ts'
 
 /** Commands that neither read nor change anything that a command in progress uses. */
 const STATELESS: ReadonlySet<string> = new Set(['ping', 'echo', 'time', 'multi', 'discard'])

@@ -111,6 +111,7 @@ export class Pipeline implements RequestOwner {
     this.#queueRoom = output.account.newRoom()
     this.#ticket = output.ticket
     this.#order = session.order
+    this.#order.oldest = () => this.#head
     this.#order.onComplete = () => {
       if (this.#tail?.isLate === true) output.proceed()
     }
@@ -213,6 +214,7 @@ export class Pipeline implements RequestOwner {
   /** Starts the timing of an admitted command, and the tracking of its keys (CLIENT TRACKING). */
   admit(request: InFlightRequest, command: ResolvedCommand, args: Arguments, isTimed: boolean): void {
     request.command = command
+    request.rank = command.rank
     request.args = args
     const waitMs = this.#ticket.takeWaitMs()
     request.isTimed = isTimed || waitMs > 0

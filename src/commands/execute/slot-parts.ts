@@ -1,26 +1,29 @@
 /**
  * Slot parts: divides commands by slot, and executes them in isolation as one request in parts
- * (`cache/locks/parts.ts`). A command such as MSET becomes one command for each of its slots, and
+ * (`cache/locks/request.ts`). A command such as MSET becomes one command for each of its slots, and
  * their replies are joined. Every other command must have all its keys in one slot.
  */
-import type { Part, PartedRequest } from '../../cache/locks/parts.ts'
-import { NO_BYTES } from '../../lib/bytes.ts'
+import type { Execute, PartedRequest } from '../../cache/cache.ts'
+import type { Guard, Part } from '../../cache/locks/request.ts'
 import { CacheError } from '../../model/errors.ts'
 import { ReplyError } from '../reply-error.ts'
 import type { Protocol } from '../reply-writer.ts'
 import type { Session } from '../session/session.ts'
-import { decodeResult, encodeCall, mayWrite, slotOfCommand, storedKeysOf, type UnitCommand } from './atomic-commands.ts'
+import { type AtomicCommands, decodeResult, encodeCall } from './atomic-commands.ts'
 import { CommandReply } from './command-reply.ts'
+import { guardsOf } from './limit-guards.ts'
 import { LongCommand } from './long-command.ts'
+import { mayWrite, slotOfCommand, storedKeysOf, type UnitCommand, usesOtherKeys } from './unit-command.ts'
 
 /** The encoded size of a command, in addition to its arguments. */
 const COMMAND_BYTES = 16
+const OK = Buffer.from('+OK\r\n')
 
 /** Joins the replies of all commands, each of them synchronously. */
 const joined = new CommandReply()
 
-/** Gets one reply for each command. `wasSplit` is true if they were executed without locks. */
-export type PartsDone = (error: CacheError | null, replies: readonly Buffer[], wasSplit: boolean) => void
+/** Gets one reply for each command. */
+export type PartsDone = (error: CacheError | null, replies: readonly Buffer[]) => void
 
 /** The response memory and the timing of a command that repeats its reads. */
 export type Repeat = Pick<Session, 'room' | 'timing'>
@@ -31,11 +34,13 @@ class SlotPart implements Part {
   writes = false
   stores = false
   usesOtherKeys = false
+  readonly isOperations = false
+  needsResult = false
+  readonly guards: Guard[] = []
   bytes = 0
-  /**
-   * One reply for each command. `null` before the result, and after an exception at the primary.
-   */
-  replies: readonly Buffer[] | null = null
+  readonly keys: Buffer[] = []
+  /** One reply for each command. Empty without a result, `null` after an exception at the primary. */
+  replies: readonly Buffer[] | null = []
   readonly #protocol: Protocol
   readonly #commands: UnitCommand[] = []
 
@@ -50,14 +55,12 @@ class SlotPart implements Part {
     const index = this.#commands.push(one) - 1
     this.writes ||= mayWrite(one)
     this.stores ||= command.row.flags.includes('denyoom')
-    this.usesOtherKeys ||= script !== undefined
+    this.usesOtherKeys ||= usesOtherKeys(one)
+    this.needsResult ||= command.name !== 'mset'
+    for (const key of storedKeysOf(one)) this.keys.push(key)
     this.bytes += COMMAND_BYTES + (script?.bytes ?? 0)
     for (let i = 0; i < args.count; i++) this.bytes += args.length(i)
-    return () => this.replies?.[index] ?? NO_BYTES
-  }
-
-  keys(): Buffer[] {
-    return this.#commands.flatMap(storedKeysOf)
+    return () => this.replies?.[index] ?? OK
   }
 
   encode(): Buffer {
@@ -75,19 +78,29 @@ export class SlotParts {
   readonly #session: Session
   readonly #protocol: Protocol
   readonly #parts = new Map<number, SlotPart>()
+  readonly #commands: readonly UnitCommand[]
   readonly #replies: (() => Buffer)[]
 
   constructor(session: Session, protocol: Protocol, commands: readonly UnitCommand[]) {
+    const slots = commands.map(slotOfCommand)
     this.#session = session
     this.#protocol = protocol
-    this.#replies = commands.map((one) => {
-      const slot = slotOfCommand(one)
+    this.#commands = commands
+    this.#replies = commands.map((one, i) => {
+      const slot = slots[i] as number | null
       return slot === null ? this.#divide(one) : this.#partOf(slot).add(one)
     })
+    // On working copies, a script could not use the undeclared keys of its slot.
+    if (commands.some(({ script }) => script)) return
+    const lastWrite = commands.findLastIndex(mayWrite)
+    for (const [i, slot] of slots.entries())
+      if (i < lastWrite && slot !== null)
+        for (const guard of guardsOf(commands[i] as UnitCommand, session.cache.limits))
+          this.#partOf(slot).guards.push(guard)
   }
 
   /** Without `repeat`, the request belongs to the client's latest command. */
-  request(repeat: Repeat | null, done: PartsDone): PartedRequest {
+  request(atomic: AtomicCommands, repeat: Repeat | null, done: PartsDone): PartedRequest {
     const session = this.#session
     const { room, timing } = repeat ?? session
     const { ack, noTouch, tracking } = session
@@ -95,24 +108,22 @@ export class SlotParts {
     const writes = parts.some((part) => part.writes)
     if (writes) session.writes(session.cache)
     for (const { slot } of writes ? parts : []) session.writtenSlots?.add(slot)
-    const finish = (error: CacheError | null, wasSplit: boolean): void => {
-      if (error === null && parts.some(({ replies }) => replies === null))
-        done(new CacheError('INTERNAL', 'internal error'), [], wasSplit)
-      else done(error, error === null ? this.#replies.map((reply) => reply()) : [], wasSplit)
+    let repliesOf = (): readonly Buffer[] | null =>
+      parts.some(({ replies }) => replies === null) ? null : this.#replies.map((reply) => reply())
+    const run = (execute: Execute): void => {
+      const replies = atomic.runWhole(
+        { session, protocol: this.#protocol, commands: this.#commands, watches: [] },
+        execute,
+      )
+      repliesOf = () => replies
     }
-    const origin = tracking?.origin ?? ''
-    const isRepeat = repeat !== null
-    return {
-      parts,
-      ack,
-      origin,
-      noTouch,
-      isRepeat,
-      requester: session,
-      room,
-      timing,
-      done: session.boundary.around(finish),
+    const finish = (error: CacheError | null): void => {
+      const replies = error === null ? repliesOf() : []
+      done(replies === null ? new CacheError('INTERNAL', 'internal error') : error, replies ?? [])
     }
+    const [origin, isRepeat] = [tracking?.origin ?? '', repeat !== null]
+    const client = { requester: session, room, timing, done: session.boundary.around(finish) }
+    return { parts, run, ack, origin, noTouch, isRepeat, isCounted: isRepeat, ...client }
   }
 
   #partOf(slot: number): SlotPart {

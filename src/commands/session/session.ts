@@ -12,7 +12,6 @@ import type { AckMode, Requester } from '../../cache/operation.ts'
 import type { Chain } from '../../cache/requester.ts'
 import type { ResponseRoom } from '../../cache/response-room.ts'
 import type { Clock } from '../../lib/clock.ts'
-import type { CacheError } from '../../model/errors.ts'
 import { Timing } from '../../model/timing.ts'
 import { ErrorBoundary } from '../../requests/error-boundary.ts'
 import type { LeaseReads } from '../../requests/lease-reads.ts'
@@ -181,6 +180,10 @@ export interface KeylessRun {
  */
 export interface PreparedScript {
   readonly readOnly: boolean
+  /** See `Script.listsKeys`. */
+  readonly listsKeys: boolean
+  /** True if the script has no effect except for its commands on keys. */
+  readonly isRepeatable: boolean
   /** The size of the source. */
   readonly bytes: number
   /** Runs the script in an atomic unit, and returns its reply in RESP. */
@@ -199,7 +202,7 @@ export interface Scripts {
    */
   run(call: ScriptCall, done: (reply: Buffer | string) => void): void
   /**
-   * Prepares a script with keys for a transaction. `done` gets the script or an error text, during
+   * Prepares a script for a transaction. `done` gets the script or an error text, during
    * this call or later. Throws `ReplyError` if the script cannot be compiled.
    */
   prepare(call: ScriptCall, done: (script: PreparedScript | string) => void): void
@@ -343,11 +346,6 @@ export class Session implements Requester, ErrorCounter {
   database = 0
   /** The name of the last command, such as `client|kill`. Empty before the first command. */
   lastCommand = ''
-  /**
-   * Set if XREADGROUP has returned the entries of some streams, while those of another may be lost.
-   * A reply cannot have both entries and an error, so the next XREADGROUP gets the error.
-   */
-  unreportedError: CacheError | null = null
   /** The command whose reply is being written, for error statistics. `null` if it is unknown. */
   answering: { readonly name: string } | null = null
   /**

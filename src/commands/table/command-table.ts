@@ -11,6 +11,7 @@ import type { IfFull } from '../../cache/operation.ts'
 import type { Arguments } from '../arguments.ts'
 import { ReplyError, wrongNumberOfArguments } from '../reply-error.ts'
 import type { Action, CommandRow } from './command.ts'
+import { type Rank, rankOf } from './rank.ts'
 
 const BUCKETS = 1024
 const CASE_BIT = 0x20
@@ -32,6 +33,7 @@ export class ResolvedCommand {
    */
   readonly arity: number
   readonly writes: boolean
+  readonly rank: Rank
   /**
    * As in Redis, a full store refuses a first write with the flag `denyoom`, even an INCR.
    * Otherwise producers would use up the overdraft, which the scripts of workers need.
@@ -68,6 +70,7 @@ export class ResolvedCommand {
     this.action = row.action
     this.arity = row.arity
     this.writes = row.flags.includes('write')
+    this.rank = rankOf(row.name, this.writes)
     this.ifFull = row.flags.includes('denyoom') ? 'refuse' : 'try'
     if (LIST_MOVES.has(this.name)) this.ifFull = 'admit'
     this.publishes = row.channels === 'first'

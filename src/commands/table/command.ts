@@ -10,7 +10,7 @@ import type { Category } from '../../access/index.ts'
 import type { Cache, Execute, Limits } from '../../cache/cache.ts'
 import type { Operation, Outcome } from '../../cache/operation.ts'
 import type { Entry } from '../../model/entry.ts'
-import type { CacheError, Done } from '../../model/errors.ts'
+import type { Done } from '../../model/errors.ts'
 import type { Arguments } from '../arguments.ts'
 import type { ReplyWriter } from '../reply-writer.ts'
 import type { RespServerState, ScriptCall, Session } from '../session/session.ts'
@@ -156,8 +156,7 @@ export type PlainAccess = 'get' | 'set'
 export interface ManyOperations {
   readonly kind: 'many'
   /**
-   * If true, all operations run as one transaction. If false, reads are executed independently of
-   * each other, and in a cluster of several members, writes are atomic only within each slot.
+   * If true, all operations run as one transaction. If false, the command can be divided by key.
    */
   readonly atomic: boolean
   /**
@@ -189,10 +188,8 @@ export interface ManyOperations {
  * A command as a sequence of steps. Each step yields operations that do not depend on each other,
  * and gets a function that returns their outcomes or throws their errors. It calls that function at
  * most once for each operation. An operation may have been executed even without such a call.
- *
- * The result is the error of an operation that may have written, if the reply does not report it.
  */
-export type Steps = Generator<readonly Operation[], CacheError | null, Execute>
+export type Steps = Generator<readonly Operation[], void, Execute>
 
 /** A command whose operations depend on the results of earlier ones. */
 export interface AtomicCommand {
@@ -211,7 +208,7 @@ export interface AtomicCommand {
   ) => void
   /** See `ManyOperations.withOneKey`. */
   readonly withOneKey?: OneOperation
-  /** The same as `run`, for a command whose keys need no locks if they are in several slots. */
+  /** The same as `run`, for a read that can try several slots without locks. */
   readonly steps?: (args: Arguments, reply: ReplyWriter) => Steps
   /**
    * Returns the timeout of a command that blocks while its reply is null: 0 for no limit,

@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
+import type { CommitMarks, Takeover } from '../../model/commit-marks.ts'
 import type { Entry } from '../../model/entry.ts'
 import type { HybridClock } from '../../model/hybrid-clock.ts'
 import type { ClusterView } from '../../placement/index.ts'
@@ -152,4 +153,7 @@ export interface Context extends ReplicationOptions {
    * requests are tried again.
    */
   readonly routesChangedSoon: () => void
+  readonly marks: CommitMarks
+  /** Called when this member has taken over slots in a failover, before it executes any request. */
+  readonly tookOver: (takeover: Takeover) => void
 }

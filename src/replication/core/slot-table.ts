@@ -92,6 +92,8 @@ export class SlotTable {
    * transferred to another member.
    */
   readonly lockedSlots = new SlotSet()
+  /** By slot: when this member last wrote to it or became its primary, in monotonic ms. */
+  readonly changedMs: Float64Array = new Float64Array(SLOT_COUNT).fill(Number.NEGATIVE_INFINITY)
   /**
    * The slots whose copy on this member was loaded from disk and has not been updated by a primary
    * since. Callers must not modify the set.
@@ -349,6 +351,7 @@ export class SlotTable {
    * one known for the slot.
    */
   take(slot: number, term: Term): void {
+    this.changedMs[slot] = this.#events.nowMs()
     this.#setTerm(slot, term)
     this.#inSyncTerm[slot] = term
     this.#setCopy(slot, term, true)

@@ -702,10 +702,14 @@ export class Failover {
   }
 
   #take(slots: SlotSet, term: Term): void {
-    const { table } = this.#context
+    const { table, tookOver } = this.#context
     const { replicas, streams } = this.#parts
+    const byPrimary = new Map<string, Map<number, number>>()
     table.batch(() => {
       for (const slot of slots) {
+        const primary = table.restored.has(slot) ? undefined : table.copyTerm(slot)?.name
+        if (primary !== undefined && primary !== term.name)
+          byPrimary.getOrInsertComputed(primary, () => new Map()).set(slot, streams.followedMs[slot] as number)
         // If this member was in the middle of transferring the slot, it still streams the slot to
         // replicas under the old term. That streaming is stopped first, so that it can start again
         // under the new term.
@@ -718,6 +722,7 @@ export class Failover {
     // The streams to the replicas must begin now, because the waiting requests are executed at the
     // end of this turn, and their writes must be replicated.
     replicas.ownershipTaken(term, slots)
+    for (const [primary, followedMs] of byPrimary) tookOver({ primary, followedMs })
   }
 }
 

@@ -50,6 +50,8 @@
  *    17 snapshot          u16 slot | u8 first part | n x (u32 access mark | u32 length | entry)
  *    18 accesses          n x (u32 access mark | u16 key length | key)
  *                         The first read of each key in an epoch, for the eviction policy.
+ *    19 commit mark       as in model/commit-marks.ts
+ *                         In the unit with the writes of a request over several slots.
  *
  *   Acknowledgement:
  *     u32 epoch | u48 applied sequence | u8 (1 with status, 0 without)
@@ -94,6 +96,7 @@ export const FrameType = {
   Rule: 16,
   Snapshot: 17,
   Accesses: 18,
+  CommitMark: 19,
 } as const
 export type FrameType = (typeof FrameType)[keyof typeof FrameType]
 
@@ -308,6 +311,10 @@ export class FrameWriter {
     encodeTerm(this.#writer, term)
     slots.encode(this.#writer)
     this.#end(at)
+  }
+
+  commitMark(mark: Buffer): void {
+    this.#writer.u8(FrameType.CommitMark).block(mark)
   }
 
   rule(rule: InvalidationRule): void {

@@ -76,6 +76,8 @@ export interface ReceiverEvents {
   complete(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void
   transfer(receiver: ReplicationReceiver, number: number, term: Term, slots: SlotSet): void
   invalidated(rule: InvalidationRule): void
+  /** Keeps the commit mark in `buffer[start, end)`. */
+  marked(buffer: Buffer, start: number, end: number): void
   /**
    * Tells the local store to keep the search indexes that the primary's store uses. See
    * `Store.keepIndexes`.
@@ -451,6 +453,9 @@ export class ReplicationReceiver {
           const start = body.skip(length)
           this.#events.changed(body.buffer, start, start + length, event, body.text())
         }
+        break
+      case FrameType.CommitMark:
+        this.#events.marked(body.buffer, body.at, body.at + body.remaining)
         break
       case FrameType.Rule:
         this.#events.invalidated(decodeRule(body))

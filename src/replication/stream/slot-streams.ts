@@ -22,7 +22,7 @@ export class SlotStreams {
    */
   readonly declined = new SlotSet()
   readonly old: OldCopies
-  readonly #context: Pick<Context, 'discards' | 'hybrid' | 'table'>
+  readonly #context: Pick<Context, 'clock' | 'discards' | 'hybrid' | 'table'>
   readonly #streams: (ReplicationReceiver | null)[] = new Array(SLOT_COUNT).fill(null)
   /**
    * By slot: the replication position at which this member's copy stopped. It applies while no
@@ -40,6 +40,8 @@ export class SlotStreams {
    * as the last contact with the new primary.
    */
   readonly #transferredMs = new Float64Array(SLOT_COUNT)
+  /** By slot: when the latest replication stream began to update the slot, in monotonic ms. */
+  readonly followedMs: Float64Array = new Float64Array(SLOT_COUNT).fill(Number.POSITIVE_INFINITY)
   /** The last result of `slotPerStream`, and the `copyVersion` for which it holds. */
   #slotPerStream: { readonly version: number; readonly slots: readonly number[] | null } | null = null
 
@@ -49,7 +51,10 @@ export class SlotStreams {
   }
 
   cover(slot: number, stream: ReplicationReceiver, term: Term): void {
-    if (this.last(slot) !== stream) this.#streamedFromStampMs[slot] = stream.position.ms
+    if (this.last(slot) !== stream) {
+      this.#streamedFromStampMs[slot] = stream.position.ms
+      this.followedMs[slot] = this.#context.clock.cachedNow()
+    }
     this.#streams[slot] = stream
     // If `term` names another member than the stream's sender, the slot has been transferred, and
     // this stream will carry no more writes for it. The copy's replication position then stays at

@@ -212,7 +212,7 @@ export function registerProtocolMetrics(
   )
   counter(
     'resp_split_transactions_total',
-    'Transactions (MULTI) over several slots that were not isolated: they read replicas, or needed a member of 0.7.0.',
+    'Transactions (MULTI) over several slots that were not isolated, because they read replicas.',
     () => read().resp.splitTransactionsTotal,
   )
   counter(

@@ -6,13 +6,15 @@ import * as assert from 'uvu/assert'
 import type { Execute } from '../../../src/cache/cache.ts'
 import type { ClusterCache } from '../../../src/cache/cluster-cache.ts'
 import { type Waiter, type Write, WriteGate, writeOf, writeOfFunction } from '../../../src/cache/execute/write-gate.ts'
-import { LockTable } from '../../../src/cache/locks/lock-table.ts'
-import { LockedKeys } from '../../../src/cache/locks/locked-keys.ts'
-import { LockedWrites } from '../../../src/cache/locks/locked-writes.ts'
-import { SlotChanges } from '../../../src/cache/locks/slot-changes.ts'
-import { SlotLocks } from '../../../src/cache/locks/slot-locks.ts'
+import { OwnCalls } from '../../../src/cache/locks/own-calls.ts'
+import { CommitRecords } from '../../../src/cache/locks/primary/commit-records.ts'
+import { CopyServer } from '../../../src/cache/locks/primary/copy-server.ts'
+import { LockTable } from '../../../src/cache/locks/primary/lock-table.ts'
+import { LockedKeys } from '../../../src/cache/locks/primary/locked-keys.ts'
+import { LockedWrites } from '../../../src/cache/locks/primary/locked-writes.ts'
 import { AckMode, IS_OPERATION, Op, type Operation, OperationBatch } from '../../../src/cache/operation.ts'
 import { DISK_CHECK_MS, LOCK_MS, MAX_QUEUED, MAX_QUEUED_BYTES, REPLICA_CHECK_MS } from '../../../src/cache/options.ts'
+import { LOCK, UNLOCK } from '../../../src/cache/remote/lock-calls.ts'
 import type { RequestRouter } from '../../../src/cache/remote/request-router.ts'
 import { CallKind } from '../../../src/generated/peer.ts'
 import { Delta } from '../../../src/model/delta.ts'
@@ -263,7 +265,8 @@ for (const delay of ['the disk', 'memory', 'a new replica'] as const)
     assert.equal(scene.results, delay === 'the disk' ? ['OK'] : [])
     scene.clock.advance(LOCK_MS)
     assert.equal([scene.written, scene.results, primary.hasLockedSlots], [TWO_SLOTS, ['OK'], false])
-    assert.is(scene.network.log.length, 2, 'the locks have not expired')
+    const locks = scene.network.log.filter((call) => call.endsWith(` ${CallKind.LOCK}`))
+    assert.is(locks.length, 1, 'the transaction has not started again')
   })
 
 /** A gate without a cache. Its disk is in the state `admission`. */
@@ -391,15 +394,16 @@ function lockScene() {
   }
   const [context, writeGate] = [member.context(), gate as unknown as WriteGate]
   const table = new LockTable(context, router as unknown as RequestRouter, writeGate)
-  const locks = new SlotLocks(context, table, new LockedWrites(context, new SlotChanges(context)), writeGate)
+  const calls = new OwnCalls(context)
+  new CopyServer(context, calls, table, new LockedWrites(context), new CommitRecords(context, calls), writeGate)
   const lock = (id: string, key: string): void =>
-    locks.lock({ id, waitMs: 1000, ack: AckMode.Local, keys: [Buffer.from(key)] }, () => {})
+    calls.call('a', LOCK, { id, waitMs: 1000, ack: AckMode.Local, keys: [Buffer.from(key)] }, 1000, () => {})
   const commit = (id: string, ...writes: [key: string, valueBytes: number, delta?: Delta][]): void => {
     const list = writes.map(([key, valueBytes, delta = null]) => {
       const entry = new Entry().setKey(Buffer.from(key)).setValue(Buffer.alloc(valueBytes)).setVersion(1, 0, 'a')
       return { entry, event: 0, origin: '', delta }
     })
-    locks.unlock({ id, ack: AckMode.Replica, ackMs: 100, idleKeys: [], writes: list }, () => {})
+    calls.call('a', UNLOCK, { id, ack: AckMode.Replica, ackMs: 100, idleKeys: [], writes: list }, 1000, () => {})
   }
   const end = (): void => {
     delays = false
@@ -438,12 +442,12 @@ test('the wait of a commit counts against the time for its acknowledgement', () 
   assert.equal(leftMs, [70, 0])
 })
 
-test('the lock of a commit that has waited still expires, if its member cannot write', () => {
+test('the lock of a commit that has waited ends with the timeout, if its member cannot write', () => {
   const { clock, member, commit, end } = lockScene()
   commit('t', ['k', 1])
   Object.assign(member, { refusesWrites: true, hasUnconfirmedSlots: true })
   end()
-  clock.advance(LOCK_MS)
+  clock.advance(member.context().forwardTimeoutMs + 100)
   assert.equal([member.hasLockedSlots, member.written], [false, []])
 })
 

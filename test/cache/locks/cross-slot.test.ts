@@ -4,7 +4,8 @@ import '../../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, Condition, ExpiryMode, Op, type Requester } from '../../../src/cache/operation.ts'
-import { LOCK, UNLOCK } from '../../../src/cache/remote/lock-calls.ts'
+import { UNLOCK } from '../../../src/cache/remote/lock-calls.ts'
+import { PARTS } from '../../../src/cache/remote/part-calls.ts'
 import type { ResponseRoom } from '../../../src/cache/response-room.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { Timing } from '../../../src/model/timing.ts'
@@ -182,16 +183,16 @@ test('the keys of a transaction count as written at their primaries, also if the
   assert.equal([both.state, cluster.ownerOf(one).logged, cluster.ownerOf(two).logged], ['done', [one], [two]])
 })
 
-test('a lock whose owner is gone ends after a second', () => {
+test('a lock whose release was lost ends after a second', () => {
   const cluster = new CacheCluster()
   const [one, two] = keysOfAll(cluster)
-  cluster.network.failing.set(`a ${UNLOCK.kind}`, 'lost')
-  cluster.network.failing.set(`b ${LOCK.kind}`, 'lost')
-  askTransaction(cluster.cache('c'), [setOf(one, '1'), setOf(two, '1')])
+  cluster.network.failing.set(`a ${PARTS.kind}`, 'lost')
+  askTransaction(cluster.cache('c'), [getOf(one), deleteOf(two)])
   cluster.clock.advance(10)
-  assert.is(cluster.member('a').locked.size, 1)
   const set = ask(cluster.cache('a'), setOf(one, 'later'))
-  cluster.clock.advance(1100)
+  cluster.clock.advance(900)
+  assert.equal([cluster.member('a').locked.size, set.times], [1, 0])
+  cluster.clock.advance(200)
   assert.is(set.state, 'done')
 })
 
@@ -209,7 +210,9 @@ test('a request that runs for longer than its locks fails at once and writes not
     run: (execute) => {
       runs++
       execute(setOf(one, 'v'))
-      cluster.clock.advance(1200)
+      // A process that is busy renews no lock.
+      cluster.network.failing.set(`a ${PARTS.kind}`, 'lost')
+      cluster.clock.advance(2200)
     },
     encode: () => Buffer.alloc(0),
     onResult: () => {},
@@ -285,14 +288,22 @@ test('a member that cannot be reached: nothing is written, and the transaction w
   assert.is(read(cluster, one), '1')
 })
 
-test('a response that is lost while the entries are written leaves the outcome unknown', () => {
-  const cluster = new CacheCluster()
-  const [one, two] = keysOfAll(cluster)
-  cluster.network.failing.set(`b ${UNLOCK.kind}`, 'answer lost')
-  const asked = askTransaction(cluster.cache('a'), [setOf(one, '1'), setOf(two, '1')])
-  cluster.clock.advance(50)
-  assert.is(asked.state, 'OUTCOME_UNKNOWN')
-  assert.is(lockedSlots(cluster), 0)
+test('if a write or its response is lost, the holder finds out which, and the transaction runs once', () => {
+  for (const failure of ['lost', 'answer lost'] as const) {
+    for (const by of ['a', 'c']) {
+      const cluster = new CacheCluster()
+      const [one, two] = keysOfAll(cluster)
+      cluster.network.failing.set(`b ${UNLOCK.kind}`, failure)
+      const asked = askTransaction(
+        cluster.cache(by),
+        [one, two].map((key) => operationOf(Op.Increment, key, '1')),
+      )
+      cluster.clock.advance(8)
+      cluster.network.failing.clear()
+      cluster.clock.advance(100)
+      assert.equal([asked.state, lockedSlots(cluster), read(cluster, one), read(cluster, two)], ['done', 0, '1', '1'])
+    }
+  }
 })
 
 test('ack=replica waits for the replicas of all slots, and needs one for each', () => {
@@ -364,7 +375,6 @@ function scarceRoom(): { room: ResponseRoom; grant: () => void } {
   const room: ResponseRoom = {
     account: {},
     isWaiting: false,
-    capBytes: null,
     take: () => isGranted,
     wait: (_bytes, done) => void waiting.push(done),
     collected: () => {},
@@ -384,7 +394,7 @@ test('a transaction that waits for response memory keeps its place in its chain,
       const [one, two] = keysOfAll(cluster)
       const { room, grant } = scarceRoom()
       const timing = new Timing(cluster.clock).start()
-      const chain = { last: null, isRevoked: false, server: { pause: null } }
+      const chain = { last: null, bySlot: new Map(), isRevoked: false, server: { pause: null } }
       const requester: Requester = { gone: false, hasGivenUp: () => false, chain }
       const answers: string[] = []
       for (const name of '1234') {

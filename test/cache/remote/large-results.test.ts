@@ -58,7 +58,6 @@ function emptyRoom(): ResponseRoom & { readonly asked: number[]; grant(): void }
       waiting.push(done)
     },
     grant: () => waiting.shift()?.(null),
-    capBytes: null,
     collected: () => {},
     release: () => {},
   }

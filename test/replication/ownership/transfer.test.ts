@@ -133,6 +133,7 @@ class Member {
         session.statusChanged()
       },
       invalidated: () => {},
+      marked: () => {},
       keepIndexes: () => {},
       complete: (session, under, checks) => {
         for (const { slot } of checks) table.markInSync(slot, under)

@@ -64,7 +64,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'EXEC succeeds although its watched key was created and deleted',
     rewrites: [
       {
-        file: 'cache/locks/locked-entries.ts',
+        file: 'cache/locks/holder/locked-entries.ts',
         find: 'this.#entries.get(name) === this.#locked.get(name)',
         replace: 'true',
       },
@@ -74,9 +74,9 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'group-waits-for-silent-primary': {
     consequence: 'a failed node delays transactions that do not need it',
-    rewrites: [{ file: 'cache/locks/cross-slot.ts', find: '= attempt.request.isGroup', replace: '= false' }],
-    file: 'transaction-groups.test.ts',
-    test: 'a silent primary delays the transactions',
+    rewrites: [{ file: 'cache/locks/holder/wave.ts', find: '[...names].sort()', replace: "''" }],
+    file: 'lock-bystanders.test.ts',
+    test: 'a frozen member delays no request',
   },
   'reply-before-log': {
     consequence: 'a killed server with a data directory loses acknowledged writes',
@@ -558,7 +558,9 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'slots-not-locked': {
     consequence: 'transactions over several slots see parts of each other, and lose updates',
-    rewrites: [{ file: 'cache/locks/lock-table.ts', find: 'ownership.lockSlots(slots)', replace: '' }],
+    rewrites: [
+      { file: 'cache/locks/primary/lock-table.ts', find: 'this.#context.ownership.lockSlots(added)', replace: '' },
+    ],
     seed: 1,
   },
   'scripts-retried': {
@@ -831,15 +833,9 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'own-writes.test.ts',
     test: 'a search sees each kind of write',
   },
-  'parts-without-locks': {
-    consequence: 'clients see half of a transaction',
-    rewrites: [{ file: 'cache/locks/primaries.ts', find: 'this.#unknownMs.size > 0 &&', replace: 'true ||' }],
-    file: 'isolation.test.ts',
-    test: 'readers see whole transactions',
-  },
   'read-never-repeated': {
     consequence: 'MGET sees half of a transaction',
-    rewrites: [{ file: 'cache/locks/locked-writes.ts', find: 'this.#changes.changed(written)', replace: '' }],
+    rewrites: [{ file: 'cache/locks/read-check.ts', find: 'changedAgoUs > 0 &&', replace: 'false &&' }],
     file: 'isolation.test.ts',
     test: 'readers see whole transactions',
   },
@@ -851,29 +847,45 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'full-primary-ignored': {
     consequence: 'a transaction fills a primary beyond its memory limit',
-    rewrites: [{ file: 'cache/locks/part-group.ts', find: 'isFull && part.stores', replace: 'false' }],
+    rewrites: [{ file: 'cache/locks/holder/parts-group.ts', find: 'isFull && part.stores', replace: 'false' }],
     file: 'isolation.test.ts',
     test: 'a primary without memory fails the whole transaction',
   },
-  'locks-not-renewed': {
-    consequence: 'a slow primary makes a transaction lose its other locks',
+  'busy-holder-loses-lock': {
+    consequence: 'a transaction on a busy machine fails',
     rewrites: [
-      { file: 'cache/locks/part-group.ts', find: 'if (i > 0) this.#renewal', replace: 'if (false) this.#renewal' },
+      { file: 'cache/locks/primary/recovery.ts', find: "failure === 'refused' || isLastChance", replace: 'true' },
     ],
     file: 'isolation.test.ts',
-    test: 'locks do not expire while the last primary',
+    test: 'a holder that is too busy',
   },
-  'write-sent-to-silent-primary': {
-    consequence: 'each transaction that needs a lost node has an unknown outcome',
+  'guards-ignored': {
+    consequence: 'a transaction pops an item although its push to another slot was refused',
+    rewrites: [{ file: 'cache/locks/primary/part-runner.ts', find: 'this.#sizeOf(key) >= bytes', replace: 'false' }],
+    file: 'several-slots.test.ts',
+    test: 'a command that a limit refuses',
+  },
+  'push-overtakes': {
+    consequence: 'a worker pops a job before the job is stored',
+    rewrites: [{ file: 'commands/table/rank.ts', find: 'PUSHES.has(name)', replace: 'false' }],
+    file: 'several-slots.test.ts',
+    test: 'a push waits for the earlier writes',
+  },
+  'script-uses-locked-key': {
+    consequence: 'a script changes a key that another transaction has locked',
     rewrites: [
-      { file: 'cache/locks/part-group.ts', find: 'this.#group.primaries.hasJustAnswered(name)', replace: 'true' },
+      {
+        file: 'cache/locks/primary/beside-locks.ts',
+        find: 'lockedKeys.conflicts(',
+        replace: 'false && lockedKeys.conflicts(',
+      },
     ],
-    file: 'isolation.test.ts',
-    test: 'a transaction that needs a dead primary',
+    file: 'lock-bystanders.test.ts',
+    test: 'a bulk transaction holds up no transaction or script',
   },
   'locks-without-rest': {
     consequence: 'a pipeline on one key times out beside bulk transactions',
-    rewrites: [{ file: 'cache/locks/lock-table.ts', find: 'this.#resting.has(slot)', replace: 'false' }],
+    rewrites: [{ file: 'cache/locks/primary/lock-table.ts', find: 'this.#resting.has(slot)', replace: 'false' }],
     file: 'lock-bystanders.test.ts',
     test: 'a pipeline on one key succeeds',
   },
@@ -885,7 +897,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'locks-before-transfer': {
     consequence: 'transactions keep a stopping member from handing over its slots',
-    rewrites: [{ file: 'cache/locks/lock-table.ts', find: 'ownership.awaitsTransfer(slot)', replace: 'false' }],
+    rewrites: [{ file: 'cache/locks/primary/lock-table.ts', find: 'ownership.awaitsTransfer(slot)', replace: 'false' }],
     file: 'lock-bystanders.test.ts',
     test: 'a member hands over all its slots',
   },
@@ -897,7 +909,9 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'locked-keys-spared': {
     consequence: 'a read of one key passes the lock of a bulk transaction on that key',
-    rewrites: [{ file: 'cache/locks/locked-keys.ts', find: '=== false &&', replace: '!== undefined &&' }],
+    rewrites: [
+      { file: 'cache/locks/primary/locked-keys.ts', find: '!keys.isDisjointFrom(other.keys)', replace: 'false' },
+    ],
     file: 'lock-bystanders.test.ts',
     test: 'a bulk transaction holds up the requests for its keys',
   },

@@ -1,5 +1,6 @@
 /** XREAD and XREADGROUP: commands that read several streams, and can wait for entries. */
 
+import type { Execute } from '../../../cache/cache.ts'
 import { executeMany } from '../../../cache/many-operations.ts'
 import { Operation, type Outcome } from '../../../cache/operation.ts'
 import { GroupCommand, MAX_RESULT_BYTES, refusalOf, StreamCommand, StringReader } from '../../../collections/index.ts'
@@ -108,15 +109,6 @@ function startOf(args: Arguments, idAt: number, last: StringReader): Buffer {
   )
 }
 
-/** The parts of a command that is defined by its steps. In an atomic unit, they run at once. */
-function inSteps(steps: NonNullable<AtomicCommand['steps']>): AtomicCommand {
-  const run: AtomicCommand['run'] = (args, execute, reply) => {
-    const rest = steps(args, reply)
-    for (let step = rest.next(); !step.done; ) step = rest.next(execute)
-  }
-  return { kind: 'atomic', run, steps }
-}
-
 function* readSteps(args: Arguments, reply: ReplyWriter): Steps {
   const { count, keysAt, streams } = readOptions(args)
   const lasts = Array.from({ length: streams }, (_, i) => prepareLast(args, keysAt + i, keysAt + streams + i))
@@ -137,11 +129,15 @@ function* readSteps(args: Arguments, reply: ReplyWriter): Steps {
     found.push([keysAt + i, budget.copyForReply(entries.rest())])
   }
   writeFound(reply, args, found)
-  return null
 }
 
 const read: AtomicCommand = {
-  ...inSteps(readSteps),
+  kind: 'atomic',
+  run: (args, execute, reply) => {
+    const rest = readSteps(args, reply)
+    for (let step = rest.next(); !step.done; ) step = rest.next(execute)
+  },
+  steps: readSteps,
   timeoutMs: (args) => readOptions(args).timeoutMs,
   pin: (args, { cache, clock }, done) => {
     const { keysAt, streams } = readOptions(args)
@@ -180,20 +176,18 @@ function checkedStart(args: Arguments, checked: Outcome, keyAt: number, options:
   )
 }
 
-function* readGroupSteps(args: Arguments, reply: ReplyWriter): Steps {
+function readAsGroup(args: Arguments, execute: Execute, reply: ReplyWriter): void {
   const options = readOptions(args)
   const { count, groupAt, isAcknowledged, keysAt, streams } = options
   const checks = Array.from({ length: streams }, (_, i) =>
     prepareStrings(args, new Operation(), keysAt + i, GroupCommand.Check, args.bytes(groupAt)),
   )
-  const checkOf = yield checks
-  const starts = checks.map((check, i) => checkedStart(args, checkOf(check), keysAt + i, options))
+  const starts = checks.map((check, i) => checkedStart(args, execute(check), keysAt + i, options))
   const common = [NO_BYTES, args.bytes(groupAt), args.bytes(groupAt + 1), count]
   const operations = starts.map((start, i) => {
     const [code, last] = start === null ? [GroupCommand.Read, Number(isAcknowledged)] : [GroupCommand.ReadAgain, start]
     return prepareStrings(args, new Operation(), keysAt + i, code, ...common, last)
   })
-  const outcomeOf = yield operations
   const found: Found = []
   let leftBytes = MAX_RESULT_BYTES
   let failure: CacheError | null = null
@@ -204,10 +198,7 @@ function* readGroupSteps(args: Arguments, reply: ReplyWriter): Steps {
     }
     if (leftBytes < MAX_RESULT_BYTES) operation.maxResultBytes = leftBytes
     try {
-      const outcome = outcomeOf(operation)
-      // Without locks, the group may have been destroyed since the check.
-      if (refusalOf(outcome) !== null) continue
-      const entries = resultsOf(outcome)
+      const entries = resultsOf(execute(operation))
       if (starts[i] === null && !entries.hasMore) continue
       leftBytes -= entries.remainingBytes
       found.push([keysAt + i, budget.copyForReply(entries.rest())])
@@ -220,11 +211,11 @@ function* readGroupSteps(args: Arguments, reply: ReplyWriter): Steps {
   // Otherwise the consumer would never see them.
   if (failure !== null && leftBytes === MAX_RESULT_BYTES) throw failure
   writeFound(reply, args, found)
-  return failure?.row.touched === 'no' ? null : failure
 }
 
 const readGroup: AtomicCommand = {
-  ...inSteps(readGroupSteps),
+  kind: 'atomic',
+  run: readAsGroup,
   timeoutMs: (args) => readOptions(args).timeoutMs,
   group: (args) => args.text(readOptions(args).groupAt, 'latin1'),
 }

@@ -6,7 +6,7 @@
  * between.
  */
 
-import { deleteMany, executeMany, readsOf } from '../../../cache/many-operations.ts'
+import { deleteMany, readMany } from '../../../cache/many-operations.ts'
 import type { OnOutcome } from '../../../cache/operation.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'
 import { CacheError } from '../../../model/errors.ts'
@@ -85,7 +85,7 @@ function maxKeysOf(body: Buffer): number {
 function getPairs({ cache, outputBufferLimitBytes }: RouteParts, exchange: Exchange, body: Buffer): void {
   const keys = readKeys(body, cache.limits.maxKeyBytes)
   const maxStaleMs = exchange.parameter(MAX_STALE) ?? exchange.cache.maxStaleMs
-  const out = new ByteWriter().u8(OPEN_BRACE)
+  const out = new ByteWriter()
   let fits = true
   const append: OnOutcome = (index, { entry }) => {
     const key = keys[index] as Buffer
@@ -96,7 +96,13 @@ function getPairs({ cache, outputBufferLimitBytes }: RouteParts, exchange: Excha
     appendString(out, key, 0, key.length)
     appendValue(out.u8(COLON), entry)
   }
-  executeMany(exchange.cache, exchange.context.clock, readsOf(keys, maxStaleMs), append, (error) => {
+  const collect = (): OnOutcome => {
+    out.reset()
+    out.u8(OPEN_BRACE)
+    fits = true
+    return append
+  }
+  readMany(exchange.cache, exchange.context.clock, keys, maxStaleMs, collect, (error) => {
     if (error !== null) exchange.fail(error)
     else if (fits) exchange.send(200, JSON_TYPE, out.u8(CLOSE_BRACE).toBuffer())
     else

@@ -98,7 +98,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       tag: 'pairs',
       summary: 'Sets one or more keys to JSON values',
       description:
-        'Numbers keep their digits. `{"$base64":"..."}` sets bytes. All pairs are validated before the first one is written. If some pairs then cannot be written or acknowledged, the response is an error that lists their keys.',
+        'Numbers keep their digits. `{"$base64":"..."}` sets bytes. Up to 100 pairs are written together or not at all. More are validated first, and then written one by one. An error lists the keys that were not written or acknowledged.',
       parameters: [DATABASE, TTL, CACHE_TAG, ACK],
       body: { description: 'Keys and values.', required: true, contents: [ALL] },
       responses: [

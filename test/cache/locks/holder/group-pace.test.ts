@@ -1,10 +1,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { GroupPace } from '../../../src/cache/locks/group-pace.ts'
-import { GROUP_RETURN_MS, MAX_HELD_MS } from '../../../src/cache/options.ts'
-import { FakeClock } from '../../support/fake-clock.ts'
+import { GroupPace } from '../../../../src/cache/locks/holder/group-pace.ts'
+import { GROUP_RETURN_MS, MAX_HELD_MS } from '../../../../src/cache/options.ts'
+import { FakeClock } from '../../../support/fake-clock.ts'
 
-const test = suite('cache/locks/group-pace')
+const test = suite('cache/locks/holder/group-pace')
 
 function scene() {
   const clock = new FakeClock()

@@ -13,12 +13,12 @@
  * results of all rounds are as large as the collection. That at most doubles the cost (the ski
  * rental problem).
  */
-import { CommandRunner, isRandomCommand, isSameCommand, type SpeculatedCommand } from '../../collections/index.ts'
-import type { Entry } from '../../model/entry.ts'
-import type { ErrorCode } from '../../model/errors.ts'
-import type { CollectionKind } from '../../model/item.ts'
-import { MIN_PREDICTIONS, PREDICTION_GROWTH } from '../options.ts'
-import type { SpeculationRequest, SpeculationResponse } from '../remote/lock-calls.ts'
+import { CommandRunner, isRandomCommand, isSameCommand, type SpeculatedCommand } from '../../../collections/index.ts'
+import type { Entry } from '../../../model/entry.ts'
+import type { ErrorCode } from '../../../model/errors.ts'
+import type { CollectionKind } from '../../../model/item.ts'
+import { MIN_PREDICTIONS, PREDICTION_GROWTH } from '../../options.ts'
+import type { SpeculationRequest, SpeculationResponse } from '../../remote/lock-calls.ts'
 
 /**
  * If a command equals one of the last `LOOP_COMMANDS` commands with known results, it is probably
@@ -209,6 +209,7 @@ export class RemoteCommands extends CommandRunner {
     const isRefused = speculated.changed && this.isTooLongToPop(0)
     remote.setRefused(isRefused)
     if (isRefused) return 'MESSAGE_TOO_LARGE'
+    this.plainBytes = remote.bytes
     this.count = speculated.count
     this.changed = speculated.changed
     this.event = speculated.event

@@ -1,9 +1,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { LockedEntries } from '../../../src/cache/locks/locked-entries.ts'
-import { Entry } from '../../../src/model/entry.ts'
-import { ValueKind } from '../../../src/model/item.ts'
-import { localCache } from '../../support/local-cache.ts'
+import { LockedEntries } from '../../../../src/cache/locks/holder/locked-entries.ts'
+import { Entry } from '../../../../src/model/entry.ts'
+import { ValueKind } from '../../../../src/model/item.ts'
+import { localCache } from '../../../support/local-cache.ts'
 
 const test = suite('locked entries')
 

@@ -1,13 +1,13 @@
 /**
- * Group pace: decides how long requests in parts collect before they form a group.
+ * Group pace: decides how long locked requests collect before they form a wave of groups.
  *
  * A group costs several messages between members, however few requests it has. So the next group
  * collects while the previous one runs. Afterwards it waits a moment for as many requests as were
  * under way, because the clients that got a response usually send their next request. A client that
  * is alone never waits.
  */
-import type { Clock, Timer } from '../../lib/clock.ts'
-import { GROUP_RETURN_MS, MAX_HELD_MS } from '../options.ts'
+import type { Clock, Timer } from '../../../lib/clock.ts'
+import { GROUP_RETURN_MS, MAX_HELD_MS } from '../../options.ts'
 
 export class GroupPace {
   readonly #clock: Clock

@@ -10,22 +10,22 @@
  * execution, called a round, starts from the entries as they were locked.
  */
 
-import { NO_BYTES } from '../../lib/bytes.ts'
-import { AtomicUnit } from '../../model/atomic-unit.ts'
-import { Delta } from '../../model/delta.ts'
-import { Entry, isCollection } from '../../model/entry.ts'
-import { CacheError } from '../../model/errors.ts'
-import { isPatch, patchedCopy } from '../../model/patch.ts'
-import { slotOf } from '../../model/slot.ts'
-import type { Version } from '../../model/version.ts'
-import type { EntryInfo, Store } from '../../store/index.ts'
-import type { Context } from '../context.ts'
-import type { Writes } from '../execute/key-writer.ts'
-import { OperationRunner } from '../execute/operation-runner.ts'
-import { Flag, Op, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
-import { LOCK_MS, MAX_BLIND_OPERATIONS, MAX_LOCKED_KEYS } from '../options.ts'
-import type { Locked, LockedWrite } from '../remote/lock-calls.ts'
-import { keysOf } from '../remote/remote-request.ts'
+import { NO_BYTES } from '../../../lib/bytes.ts'
+import { AtomicUnit } from '../../../model/atomic-unit.ts'
+import { Delta } from '../../../model/delta.ts'
+import { Entry, isCollection } from '../../../model/entry.ts'
+import { CacheError } from '../../../model/errors.ts'
+import { isPatch, patchedCopy } from '../../../model/patch.ts'
+import { slotOf } from '../../../model/slot.ts'
+import type { Version } from '../../../model/version.ts'
+import type { EntryInfo, Store } from '../../../store/index.ts'
+import type { Context } from '../../context.ts'
+import type { Writes } from '../../execute/key-writer.ts'
+import { OperationRunner } from '../../execute/operation-runner.ts'
+import { Flag, Op, type Operation, type Outcome, operationRow, Result } from '../../operation.ts'
+import { LOCK_MS, MAX_BLIND_OPERATIONS, MAX_LOCKED_KEYS } from '../../options.ts'
+import type { Locked, LockedWrite } from '../../remote/lock-calls.ts'
+import { keysOf } from '../../remote/remote-request.ts'
 import { RemoteCollection, RemoteCommands } from './remote-collection.ts'
 
 /** The estimated memory of an entry in addition to its key and value, for `Op.Describe`. */
@@ -92,6 +92,8 @@ export class LockedEntries
   /** The operations on `unlockedKeys` since the current execution last found a key. */
   #blindOperations = 0
   #hasLeases = false
+  /** If set, returns the entries of a further key during an execution, or `null` if it cannot. */
+  fetch: ((key: Buffer) => Locked | null) | null = null
   /** The time against which the transaction's current execution checks expiry, in ms since 1970. */
   nowMs = 0
 
@@ -203,7 +205,7 @@ export class LockedEntries
   noteKeys(operation: Operation): void {
     for (const key of keysOf(operation)) {
       const name = key.toString('latin1')
-      if (this.#keys.has(name)) continue
+      if (this.#keys.has(name) || this.#fetchNow(key)) continue
       if (this.unlockedKeys.has(name)) this.#blindOperations++
       else {
         this.unlockedKeys.set(name, Buffer.from(key))
@@ -212,6 +214,14 @@ export class LockedEntries
     }
     if (this.hasTooManyKeys) throw tooManyKeys()
     if (this.#blindOperations > MAX_BLIND_OPERATIONS) throw new CacheError('TRY_AGAIN', 'the key is not locked yet')
+  }
+
+  #fetchNow(key: Buffer): boolean {
+    const locked = this.fetch?.(key) ?? null
+    if (locked === null) return false
+    this.addLocked(locked, [key])
+    for (const entry of [...locked.entries, ...locked.leases]) this.#entries.set(nameOf(entry), entry.copy())
+    return true
   }
 
   /**
@@ -305,11 +315,6 @@ export class LockedRunner extends OperationRunner {
     super(entries, entries, hybrid, name, limits.maxValueBytes, undefined, entries.commands)
     this.#entries = entries
     this.#findsKeys = findsKeys
-  }
-
-  /** See `LockedEntries.beginTransaction`. */
-  beginTransaction(): void {
-    this.#entries.beginTransaction()
   }
 
   override run(operation: Operation, slot: number): Outcome {

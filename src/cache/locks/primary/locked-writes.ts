@@ -1,10 +1,12 @@
 /** Locked writes: executes the writes of the holder of a lock, and waits for their confirmation. */
-import type { Context } from '../context.ts'
-import { DiskWait } from '../execute/disk-wait.ts'
-import { type Finished, notConfirmed } from '../execute/executor.ts'
-import { AckMode } from '../operation.ts'
-import { gather } from '../remote/member-calls.ts'
-import type { SlotChanges } from './slot-changes.ts'
+import { encodeMark } from '../../../model/commit-marks.ts'
+import type { Context } from '../../context.ts'
+import { DiskWait } from '../../execute/disk-wait.ts'
+import { type Finished, notConfirmed } from '../../execute/executor.ts'
+import { AckMode } from '../../operation.ts'
+import { gather } from '../../remote/member-calls.ts'
+import { shareName } from './commit-records.ts'
+import type { LockedSlots } from './lock-table.ts'
 
 /**
  * Waits until the disk has the writes, and the replicas of `slots` too (default: those that were
@@ -15,12 +17,16 @@ export type Confirm = (timeoutMs: number, done: Finished, slots?: Iterable<numbe
 export class LockedWrites {
   readonly #context: Context
   readonly #disk: DiskWait
-  readonly #changes: SlotChanges
 
-  constructor(context: Context, changes: SlotChanges) {
+  constructor(context: Context) {
     this.#context = context
     this.#disk = new DiskWait(context.store)
-    this.#changes = changes
+  }
+
+  /** Call this at the end of each atomic unit, with the slots that the unit may have changed. */
+  mark({ id }: LockedSlots, executed: number, slots: Iterable<number>): void {
+    const { name, ownership } = this.#context
+    if (id !== '') ownership.writeMark(encodeMark(shareName(name(), id), executed), slots)
   }
 
   /** Calls `write`, which adds each slot that it changes to `written`. */
@@ -31,7 +37,6 @@ export class LockedWrites {
     let acknowledge = (): void => {}
     if (ack === AckMode.Local) write(written)
     else acknowledge = ownership.unacknowledged(() => write(written))
-    this.#changes.changed(written)
     return (timeoutMs, done, slots = written) => {
       const confirm = (slot: number, answered: (confirmed: boolean) => void): void =>
         ownership.waitForAck(slot, ack === AckMode.All, timeoutMs, (confirmed) => {

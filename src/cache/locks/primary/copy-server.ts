@@ -1,29 +1,30 @@
 /**
- * Slot locks: the primary's side of transactions that execute on copies of their entries
- * (`cross-slot.ts`).
+ * Copy server: the primary's side of requests that execute on working copies of their entries
+ * (`holder/copies-group.ts`).
  *
- * The coordinating member locks slots (`lock-table.ts`), gets the entries of its keys, and releases
- * the locks with the entries that it has written. The primary applies these as one atomic unit,
- * without a memory check, because the coordinator has checked all primaries.
+ * The holder locks keys (`lock-table.ts`), gets their entries, and releases the lock with the
+ * entries that it has written. The primary applies these as one atomic unit, without a memory
+ * check, because the holder has checked all primaries.
  *
- * Large collections are not sent. The primary executes commands on them speculatively, which renews
- * the locks, and the coordinator sends their changes as deltas.
+ * Large collections are not sent. The primary executes commands on them speculatively, and the
+ * holder sends their changes as deltas.
  */
 
-import { MAX_COLLECTION_BYTES, SpeculativeRunner } from '../../collections/index.ts'
-import type { ValueOf } from '../../lib/protobuf.ts'
-import { budget } from '../../model/command-budget.ts'
-import { Entry, isCollection } from '../../model/entry.ts'
-import { CacheError } from '../../model/errors.ts'
-import { slotOf } from '../../model/slot.ts'
-import { leaseKey } from '../../model/stored-key.ts'
-import { compareVersions, type Version } from '../../model/version.ts'
-import type { Context } from '../context.ts'
-import { unchangedError } from '../execute/executor.ts'
-import type { Write, WriteGate } from '../execute/write-gate.ts'
-import type { AckMode } from '../operation.ts'
-import { MAX_COPIED_COLLECTION_BYTES, MAX_LOCKED_BYTES, MAX_LOCKED_KEYS, MAX_WRITTEN_BYTES } from '../options.ts'
-import type { Reply } from '../remote/call-parts.ts'
+import { MAX_COLLECTION_BYTES, SpeculativeRunner } from '../../../collections/index.ts'
+import type { ValueOf } from '../../../lib/protobuf.ts'
+import { budget } from '../../../model/command-budget.ts'
+import { ALL_PARTS } from '../../../model/commit-marks.ts'
+import { Entry, isCollection } from '../../../model/entry.ts'
+import { CacheError } from '../../../model/errors.ts'
+import { slotOf } from '../../../model/slot.ts'
+import { leaseKey } from '../../../model/stored-key.ts'
+import { compareVersions, type Version } from '../../../model/version.ts'
+import type { Context } from '../../context.ts'
+import { unchangedError } from '../../execute/executor.ts'
+import type { Write, WriteGate } from '../../execute/write-gate.ts'
+import type { AckMode } from '../../operation.ts'
+import { MAX_COPIED_COLLECTION_BYTES, MAX_LOCKED_BYTES, MAX_LOCKED_KEYS, MAX_WRITTEN_BYTES } from '../../options.ts'
+import type { Reply } from '../../remote/call-codecs.ts'
 import {
   EXTEND_LOCK,
   LOCK,
@@ -32,65 +33,80 @@ import {
   SPECULATE,
   type SpeculationResponse,
   UNLOCK,
-} from '../remote/lock-calls.ts'
-import { MemberCalls } from '../remote/member-calls.ts'
-import type { Lock, LockTable } from './lock-table.ts'
+} from '../../remote/lock-calls.ts'
+import type { OwnCalls } from '../own-calls.ts'
+import type { CommitRecords } from './commit-records.ts'
+import type { Lock, LockedSlots, LockTable } from './lock-table.ts'
+import { claimOf } from './locked-keys.ts'
 import type { LockedWrites } from './locked-writes.ts'
 
-export type LockResponse = ValueOf<typeof LOCK.response>
+type LockCall = ValueOf<typeof LOCK.request>
+type LockResponse = ValueOf<typeof LOCK.response>
 
-type Commit = ValueOf<typeof UNLOCK.request>
+type Unlock = ValueOf<typeof UNLOCK.request>
 
-export class SlotLocks {
+export class CopyServer {
   readonly #context: Context
   readonly #commands = new SpeculativeRunner()
   readonly #found = new Entry()
   readonly #locks: LockTable
   readonly #writes: LockedWrites
   readonly #gate: WriteGate
-  /** The total size of the large collections that the holder of each lock has fetched in full. */
-  readonly #fetchedBytes = new WeakMap<Lock, number>()
+  readonly #records: CommitRecords
 
-  constructor(context: Context, locks: LockTable, writes: LockedWrites, gate: WriteGate) {
+  constructor(
+    context: Context,
+    calls: OwnCalls,
+    locks: LockTable,
+    writes: LockedWrites,
+    records: CommitRecords,
+    gate: WriteGate,
+  ) {
+    this.#records = records
     this.#context = context
     this.#locks = locks
     this.#writes = writes
     this.#gate = gate
     this.#commands.collection.mayGrow = (more, bytes) => context.store.mayGrow(more, bytes, context.hybrid.physicalMs())
-    const calls = new MemberCalls(context.calls)
-    calls.handle(LOCK, (request, respond) => this.lock(request, respond))
-    calls.handle(EXTEND_LOCK, (request, respond) => this.extend(request, respond))
-    calls.handle(SPECULATE, (request, respond) => respond(this.speculate(request)))
-    calls.handle(UNLOCK, (request, respond) =>
-      this.unlock(request, (error) => context.ownership.replyGate.after(() => respond(error))),
+    // The entries may have writes that the replicas lack, which a failover would take back.
+    calls.handle(
+      LOCK,
+      (request, respond) => this.#lock(request, respond),
+      () => true,
+    )
+    calls.handle(
+      EXTEND_LOCK,
+      (request, respond) => this.#extend(request, respond),
+      () => true,
+    )
+    calls.handle(SPECULATE, (request, respond) => respond(this.#speculate(request)))
+    calls.handle(
+      UNLOCK,
+      (request, respond) => this.#unlock(request, respond),
+      () => true,
     )
   }
 
-  /**
-   * Locks slots for a transaction. Other members reach this method through the `LOCK` call, and
-   * this member's own transactions call it directly.
-   */
-  lock({ id, waitMs, ack, keys }: ValueOf<typeof LOCK.request>, respond: (reply: LockResponse) => void): void {
+  #lock({ id, waitMs, ack, keys, isReadOnly }: LockCall, respond: (reply: LockResponse) => void): void {
     if (keys.length > MAX_LOCKED_KEYS) {
       respond('refused')
       return
     }
     const slots = [...new Set(keys.map((key) => slotOf(key)))]
-    const write = { slots, bytes: 0, ack: ack as AckMode, changedKeys: () => keys }
+    const write = isReadOnly ? null : { slots, bytes: 0, ack: ack as AckMode, changedKeys: () => keys }
     const locked = (lock: Lock | 'refused' | CacheError): void =>
-      respond(lock === 'refused' || lock instanceof CacheError ? lock : this.#entriesOf(lock, keys))
-    this.#locks.acquire({ id, slots, waitMs, write, respond: locked })
+      respond(lock === 'refused' || lock instanceof CacheError ? lock : this.entriesOf(lock, keys))
+    this.#locks.acquire({ id, slots, ...claimOf(write !== null, keys), waitMs, write, respond: locked })
   }
 
-  /**
-   * Like `lock`, for further keys of a transaction that has a lock here. Refused if it has none.
-   */
-  extend(request: ValueOf<typeof LOCK.request>, respond: (reply: LockResponse) => void): void {
+  /** Like `#lock`, for further keys of a holder that has a lock here. Refused if it has none. */
+  #extend(request: LockCall, respond: (reply: LockResponse) => void): void {
     if (this.#locks.renew(request.id) === undefined) respond('refused')
-    else this.lock(request, respond)
+    else this.#lock(request, respond)
   }
 
-  #entriesOf(lock: Lock, keys: readonly Buffer[]): LockResponse {
+  /** Returns working copies of the keys. If they are too large, releases the lock instead. */
+  entriesOf(lock: LockedSlots, keys: readonly Buffer[]): Locked | CacheError {
     const { limits, ownership, store } = this.#context
     // The locked entries are returned in a single message. So their size is also capped by
     // `MAX_WRITTEN_BYTES`, the limit for the single message that carries the commit.
@@ -117,16 +133,14 @@ export class SlotLocks {
       const version = store.missing.versionOf(key, ownership.term(slotOf(key)))
       return version === null ? [] : [{ key, ...version }]
     })
-    if (bytes <= maxBytes) return { entries, remote, leases, missing, isFull, isDiskFailing: this.#gate.refuses }
+    const isDiskFailing = this.#gate.refuses
+    if (bytes <= maxBytes) return { entries, remote, leases, missing, isFull, isDiskFailing, recovers: true }
     this.#locks.release(lock.id)
     return tooLarge('entries', maxBytes)
   }
 
-  /**
-   * Executes a transaction's commands speculatively on locked collections. Other members reach this
-   * method through the `SPECULATE` call, and this member's own transactions call it directly.
-   */
-  speculate({ id, speculations }: ValueOf<typeof SPECULATE.request>): ValueOf<typeof SPECULATE.response> {
+  /** Executes a transaction's commands speculatively on locked collections. */
+  #speculate({ id, speculations }: ValueOf<typeof SPECULATE.request>): ValueOf<typeof SPECULATE.response> {
     const lock = this.#locks.renew(id)
     if (lock === undefined) return 'refused'
     const isFull = speculations.length > 0 && this.#locks.isFull(lock)
@@ -141,9 +155,8 @@ export class SlotLocks {
         if (commands.length === 0) {
           const value = found.valueBytes()
           leftBytes -= value.length
-          const fetchedBytes = (this.#fetchedBytes.get(lock) ?? 0) + value.length
-          this.#fetchedBytes.set(lock, fetchedBytes)
-          if (fetchedBytes > MAX_COLLECTION_BYTES) return tooLarge('collections', MAX_COLLECTION_BYTES)
+          lock.fetchedBytes += value.length
+          if (lock.fetchedBytes > MAX_COLLECTION_BYTES) return tooLarge('collections', MAX_COLLECTION_BYTES)
           responses.push({ value: Buffer.from(value), speculated: [] })
           continue
         }
@@ -191,13 +204,10 @@ export class SlotLocks {
     return this.#context.ownership.write(entry, slot, undefined, delta)
   }
 
-  /**
-   * Applies a transaction's writes and releases its locks. Other members reach this method through
-   * the `UNLOCK` call, and this member's own transactions call it directly.
-   */
-  unlock(request: Commit, respond: (reply: Reply<void>) => void): void {
+  /** Applies a transaction's writes and releases its lock. */
+  #unlock(request: Unlock, respond: (reply: Reply<void>) => void): void {
     const { clock } = this.#context
-    const { id, ack, ackMs, writes, idleKeys } = request
+    const { id, ack, ackMs, writes, idleKeys, record, isDecided } = request
     if (writes.length + idleKeys.length === 0) {
       const isHeld = this.#locks.renew(id) !== undefined
       this.#locks.release(id)
@@ -206,14 +216,14 @@ export class SlotLocks {
     }
     const sinceMs = clock.now()
     this.#locks.whenWritable(id, writeOfCommit(request), (lock) => {
-      if (lock === null || this.#lacksCollection(writes)) {
-        this.#locks.release(id)
+      if (lock === null || (!isDecided && this.#lacksCollection(writes)) || (record && !this.#records.accept(record))) {
+        if (record === undefined) this.#locks.release(id)
         respond('refused')
         return
       }
       let error: CacheError | null = null
       const confirm = this.#writes.run(ack as AckMode, (written) => {
-        error = this.#apply(request, lock, written)
+        error = this.apply(request, lock, written)
       })
       this.#locks.release(id)
       if (error !== null) respond(error)
@@ -221,18 +231,23 @@ export class SlotLocks {
     })
   }
 
-  /** Applies the writes as one atomic unit, and adds their slots to `written`. */
-  #apply({ writes, idleKeys }: Commit, lock: Lock, written: Set<number>): CacheError | null {
+  /** Applies the writes to locked slots as one atomic unit, and adds their slots to `written`. */
+  apply(
+    { writes, idleKeys }: Pick<Unlock, 'writes' | 'idleKeys'>,
+    lock: LockedSlots,
+    written: Set<number>,
+  ): CacheError | null {
     const { ownership, store } = this.#context
     let isFull = false
     store.unit.run('admitted', () => {
-      for (const key of idleKeys) ownership.logWrite(key, 0, key.length, slotOf(key))
+      for (const key of idleKeys) if (lock.slots.has(slotOf(key))) ownership.logWrite(key, 0, key.length, slotOf(key))
       for (const write of writes) {
         const slot = slotOf(write.entry.key, write.entry.keyStart, write.entry.keyEnd)
         if (!lock.slots.has(slot)) continue
         if (this.#write(write, slot) === 'full') isFull = true
         else written.add(slot)
       }
+      this.#writes.mark(lock, ALL_PARTS, lock.slots)
     })
     if (!isFull) return null
     if (written.size === 0) return unchangedError('OUT_OF_MEMORY')
@@ -241,7 +256,7 @@ export class SlotLocks {
 }
 
 /** Only the largest entry counts, so a commit of small entries never waits with its locks held. */
-function writeOfCommit({ ack, writes }: Commit): Write | null {
+function writeOfCommit({ ack, writes }: Unlock): Write | null {
   if (writes.length === 0) return null
   const sizeOf = ({ entry, delta }: LockedWrite): number => entry.bytes + (delta === null ? 0 : delta.end - delta.start)
   return {
