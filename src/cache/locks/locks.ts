@@ -6,7 +6,7 @@ import type { ReplicaReads } from '../replica-reads.ts'
 import { CopiesGroup } from './holder/copies-group.ts'
 import { PartsGroup } from './holder/parts-group.ts'
 import { Primaries } from './holder/primaries.ts'
-import { Scheduler } from './holder/scheduler.ts'
+import { type RunGroup, Scheduler } from './holder/scheduler.ts'
 import { OwnCalls } from './own-calls.ts'
 import { besideLocks } from './primary/beside-locks.ts'
 import { CommitRecords } from './primary/commit-records.ts'
@@ -36,7 +36,7 @@ export function startLocks(uses: LocksContext): Scheduler {
   const primaries = new Primaries(context, calls)
   new Recovery({ context, calls, locks, records, runner, copies, holders: primaries })
   const forGroups = { ...uses, primaries }
-  return new Scheduler(context, (group, ended) =>
-    new (group.jobs[0]?.parts ? PartsGroup : CopiesGroup)(forGroups, group, ended).start(),
-  )
+  const run: RunGroup = (group, ended) =>
+    new (group.jobs[0]?.parts ? PartsGroup : CopiesGroup)(forGroups, group, ended).start()
+  return new Scheduler(context, run, (name) => primaries.silent.has(name))
 }

@@ -74,7 +74,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'group-waits-for-silent-primary': {
     consequence: 'a failed node delays transactions that do not need it',
-    rewrites: [{ file: 'cache/locks/holder/wave.ts', find: '[...names].sort()', replace: "''" }],
+    rewrites: [{ file: 'cache/locks/holder/wave.ts', find: 'namesOf([group]).join()', replace: "''" }],
     file: 'lock-bystanders.test.ts',
     test: 'a frozen member delays no request',
   },

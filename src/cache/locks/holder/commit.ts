@@ -139,7 +139,8 @@ export class Commit<S extends Share> {
       const timeoutMs = locked === undefined ? GROUP_WAIT_MS : this.#context.forwardTimeoutMs / 2
       primaries.calls.call(witness, RECORD, record, timeoutMs, (failure, reply) => {
         const isAccepted = failure === null && reply === undefined
-        primaries.heard(witness, isAccepted)
+        if (failure === 'lost') primaries.missed(witness)
+        else primaries.heard(witness, isAccepted)
         if (isAccepted && !record.decides) send(next)
         else if (isAccepted || locked === undefined) this.#decide()
         else if (failure === 'lost' && record.decides) this.#doubt(locked)

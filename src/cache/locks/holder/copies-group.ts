@@ -102,8 +102,10 @@ export class CopiesGroup extends GroupRun<CopiesShare> implements Writer<CopiesS
     share.wanted.clear()
     this.uses.primaries.calls.call(share.name, call, request, lockTimeoutMs(waitMs), (_failure, reply) => {
       if (reply instanceof CacheError) this.#failure = reply
+      if (reply === null) this.uses.primaries.missed(share.name)
       if (reply === null || reply === 'refused' || reply instanceof CacheError) locked(null)
       else {
+        this.uses.primaries.heard(share.name, reply.recovers === true)
         this.#entries.addLocked(reply, keys)
         locked(reply.recovers === true)
       }

@@ -42,9 +42,9 @@ export abstract class GroupRun<S extends Share> {
 
   /** Calls `locked` once all shares are locked. Otherwise the jobs start again. */
   protected lock(ask: AskForLock<S>, locked: () => void): void {
-    const { jobs, isMerged } = this.group
+    const { jobs, mixture } = this.group
     const deadlineMs = (jobs[0] as Job).sinceMs + this.uses.context.forwardTimeoutMs
-    this.holder.acquire(deadlineMs, isMerged, ask, (isLocked) => (isLocked ? locked() : this.retry()))
+    this.holder.acquire(deadlineMs, mixture !== 'related', ask, (isLocked) => (isLocked ? locked() : this.retry()))
   }
 
   /** Releases the locks. The unanswered jobs start again at once. */
@@ -55,7 +55,8 @@ export abstract class GroupRun<S extends Share> {
 
   /** Like `end`, after a lock was refused or lost. */
   protected retry(): void {
-    const { jobs, isMerged } = this.group
+    const { jobs, mixture } = this.group
+    const isMerged = mixture !== 'related'
     const { haveRoutesChanged } = this.holder
     if (isMerged && !haveRoutesChanged) for (const job of jobs) job.joins = 'related'
     this.holder.end()

@@ -43,10 +43,12 @@ export class Job {
   /** True once the job has its response. It is not executed any more. */
   isAnswered = false
   error: CacheError | null = null
+  readonly #onAnswer: (job: Job) => void
   #openParts = 0
   #hasResult = false
 
-  constructor(request: LockedRequest, nowMs: number) {
+  constructor(request: LockedRequest, nowMs: number, onAnswer: (job: Job) => void) {
+    this.#onAnswer = onAnswer
     const { parts, keys, writes, ack, room } = request
     this.request = request
     this.ack = writes ? ack : AckMode.Local
@@ -114,6 +116,7 @@ export class Job {
     this.error = error
     this.isAnswered = true
     if (chain?.last === this) chain.last = null
+    this.#onAnswer(this)
     request.timing?.enter('execute')
     request.done(error !== null && request.writes && this.#hasResult ? afterPartialEffect(error) : error)
   }

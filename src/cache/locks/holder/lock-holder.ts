@@ -162,7 +162,6 @@ export class LockHolder<S extends Share> {
     if (share.status === 'free') share.status = 'asked'
     if (this.lockedMs < Number.POSITIVE_INFINITY) this.keepLocks()
     ask(share, waitMs, (recovers) => {
-      this.primaries.heard(share.name, recovers === true)
       if (recovers !== null) {
         share.status = 'locked'
         share.recovers = recovers

@@ -71,12 +71,15 @@ export class PartsGroup extends GroupRun<PartsShare> implements Writer<PartsShar
   readonly #askForLock: AskForLock<PartsShare> = (share, waitMs, locked) => {
     const fields = { slots: [...share.slots], keyHashes: keyHashesOf(share), guards: guardsOf(share), waitMs }
     const isNeeded = share.parts.every(({ job }) => !job.isAnswered)
-    if (isNeeded && Commit.mayWriteWithLock(this.holder, share, this.ack)) {
+    const isMixed = this.group.mixture === 'mixed'
+    if (isNeeded && !isMixed && Commit.mayWriteWithLock(this.holder, share, this.ack)) {
       this.#withLock = { fields, locked }
       this.#commit(share)
     } else {
       const call = { ...this.#callOf(share, [], true), ...fields }
-      this.#send(share, call, lockTimeoutMs(waitMs), (_failure, response) => this.#locked(share, response, locked))
+      this.#send(share, call, isMixed ? 1.5 * waitMs : lockTimeoutMs(waitMs), (_failure, response) =>
+        this.#locked(share, response, locked),
+      )
     }
   }
 
@@ -191,7 +194,8 @@ export class PartsGroup extends GroupRun<PartsShare> implements Writer<PartsShar
     if (name === context.name()) counters.localTotal += call.parts.length
     else replicaReads.countForwarded(name, call.parts.length)
     primaries.calls.call(name, PARTS, call, timeoutMs, (failure, response) => {
-      if (response === null || 'results' in response) primaries.heard(name, response?.recovers === true)
+      if (response === null) primaries.missed(name)
+      else if ('results' in response) primaries.heard(name, response.recovers === true)
       if (this.holder.primaries.holders.has(this.holder.id)) done(failure, response)
     })
   }

@@ -18,6 +18,8 @@ export class Primaries {
   readonly calls: OwnCalls
   /** This member's holders of locks, by ID. */
   readonly holders = new Map<string, { recover(request: RecoveryRequest): RecoveryResponse }>()
+  /** The members that have not answered their last call. */
+  readonly silent = new Set<string>()
   readonly #context: Context
   /** By member name: when the member last answered as one that `recovers`, by `Clock.now`. */
   readonly #answeredMs = new Map<string, number>()
@@ -41,8 +43,15 @@ export class Primaries {
     return `${this.#context.name()} ${(++this.#lastNumber).toString(36)}`
   }
 
-  /** Records the result of a call. */
+  /** Records a call without a response. */
+  missed(name: string): void {
+    this.#answeredMs.delete(name)
+    this.silent.add(name)
+  }
+
+  /** Records a response. */
   heard(name: string, recovers: boolean): void {
+    this.silent.delete(name)
     if (recovers) this.#answeredMs.set(name, this.#context.clock.cachedNow())
     else this.#answeredMs.delete(name)
   }

@@ -45,6 +45,7 @@ const TOKEN_MASK = 2 ** 30 - 1
 export class Scheduler {
   readonly #context: Context
   readonly #run: RunGroup
+  readonly #isSilent: (name: string) => boolean
   /** The jobs that are in no group. A job comes after its predecessors. */
   #waiting: Job[] = []
   /** By the hash of a key and a kind of job: the latest such job, unless it has ended. */
@@ -56,27 +57,35 @@ export class Scheduler {
   readonly #beginLater: () => void
   #expectedBytes = 0
 
-  constructor(context: Context, run: RunGroup) {
+  constructor(context: Context, run: RunGroup, isSilent: (name: string) => boolean) {
     const { clock } = context
     this.#context = context
     this.#run = run
+    this.#isSilent = isSilent
     this.#beginSoon = coalesced(clock, 'soon', () => this.#begin())
     this.#beginLater = coalesced(clock, TRANSACTION_RETRY_MS, () => this.#begin())
     this.#pace = new GroupPace(clock, () => this.#begin())
   }
 
   add(request: LockedRequest): void {
-    const job = new Job(request, this.#context.clock.cachedNow())
+    const job = new Job(request, this.#context.clock.cachedNow(), this.#answered)
     request.timing?.wait('lock', job.sinceMs)
     // A script without keys needs no lock until it has found some.
     if (job.keys.length === 0) {
-      this.#start({ jobs: [job], primaries: [[]], size: 0, isMerged: false }, () => {})
+      this.#start({ jobs: [job], primaries: [[]], size: 0, mixture: 'related' }, () => {})
       return
     }
     this.#follow(job)
     this.#compete(job)
     this.#waiting.push(job)
     this.#beginSoon()
+  }
+
+  /** A job that has succeeded ends at once, although its group may wait for a silent primary. */
+  readonly #answered = (job: Job): void => {
+    if (job.error !== null || job.parts === null || !job.request.writes) return
+    this.#end(job)
+    if (this.#waiting.length > 0) this.#beginSoon()
   }
 
   /** Finds the predecessors of a new job. */
@@ -118,7 +127,7 @@ export class Scheduler {
     // A response in the loop may have added jobs.
     this.#waiting = jobs.filter(({ status }) => status === 'blocked' || status === 'aside').concat(this.#waiting)
     if (this.#expectedBytes >= RESPONSE_WINDOW_BYTES) this.#beginSoon()
-    const groups = wave.finish()
+    const groups = wave.finish(this.#context.name(), this.#isSilent)
     if (groups.length === 0) return
     const returning = groups.flatMap((group) => group.jobs).filter((job) => job.predecessors.length === 0).length
     let open = groups.length
@@ -160,14 +169,13 @@ export class Scheduler {
 
   /** Drops the earlier jobs that have ended, and lets `job` inherit their progress. */
   #stillOpen(job: Job, earlier: Job[]): Job[] {
-    if (!earlier.some(({ status }) => status === 'ended')) return earlier
-    for (const { status, sinceMs, arrivedMs, error, request } of earlier) {
-      if (status !== 'ended') continue
+    if (!earlier.some(hasEnded)) return earlier
+    for (const { sinceMs, arrivedMs, error, request } of earlier.filter(hasEnded)) {
       job.sinceMs = Math.max(job.sinceMs, sinceMs)
       // If a job was dropped because its client has given up, the next one must be dropped too.
       if (error === ABANDONED && request.requester === job.request.requester) job.arrivedMs = arrivedMs
     }
-    return earlier.filter(({ status }) => status !== 'ended')
+    return earlier.filter((other) => !hasEnded(other))
   }
 
   /** Returns why a job cannot succeed any more. Only the first of related jobs can time out. */
@@ -221,7 +229,8 @@ export class Scheduler {
   }
 
   /** Answered jobs return to the queue too, because they must not end before their predecessors. */
-  #return(jobs: readonly Job[], retry: Retry): void {
+  #return(all: readonly Job[], retry: Retry): void {
+    const jobs = all.filter((job) => !hasEnded(job))
     const nowMs = this.#context.clock.now()
     for (const job of jobs) {
       job.status = 'blocked'
@@ -237,6 +246,7 @@ export class Scheduler {
   }
 
   #end(job: Job): 'ended' {
+    if (hasEnded(job)) return 'ended'
     const { room, resultBytes, request } = job
     const bySlot = request.requester?.chain?.bySlot
     job.status = 'ended'
@@ -247,4 +257,8 @@ export class Scheduler {
     for (const { slot } of request.parts ?? []) if (bySlot?.get(slot) === job) bySlot.delete(slot)
     return 'ended'
   }
+}
+
+function hasEnded({ status }: Job): boolean {
+  return status === 'ended'
 }

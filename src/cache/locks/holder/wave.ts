@@ -2,9 +2,13 @@
  * Wave: divides the jobs that begin together into groups. A group locks its keys once and has one
  * commit, so its jobs share their messages, but also their waits.
  *
- * Jobs are **related** if one must follow the other. Related jobs form a group. Groups that need
- * exactly the same primaries are then **merged**. So a silent member delays no job that could do
- * without it. If a merged group must wait for a lock, its jobs start again unmerged.
+ * Jobs are **related** if one must follow the other. Related jobs form a group. Groups that need the
+ * same primaries are then **merged**. If a merged group must wait for a lock, its jobs start again
+ * unmerged.
+ *
+ * Merged groups of parts may also be **mixed**: some of their jobs do not need every primary. A
+ * silent primary must not hold up these jobs. So a mixed group has exactly two other primaries, of
+ * which either can decide its commit, and neither has failed to answer.
  */
 import { MAX_GROUP_BYTES, MAX_GROUP_KEYS } from '../../options.ts'
 import type { Job } from './job.ts'
@@ -16,7 +20,7 @@ export interface Group {
   readonly primaries: (readonly string[])[]
   /** The share of the limit for a group. */
   size: number
-  isMerged: boolean
+  mixture: 'related' | 'merged' | 'mixed'
 }
 
 export class Wave {
@@ -31,7 +35,8 @@ export class Wave {
   }
 
   add(job: Job, related: readonly Job[], primaries: readonly string[]): void {
-    const [group = { jobs: [], primaries: [], size: 0, isMerged: false }, ...others] = this.#groupsOf(related)
+    const [group = { jobs: [], primaries: [], size: 0, mixture: 'related' as const }, ...others]: Group[] =
+      this.#groupsOf(related)
     for (const other of others) this.#join(group, other)
     group.jobs.push(job)
     group.primaries.push(primaries)
@@ -41,21 +46,34 @@ export class Wave {
   }
 
   /** Merges the groups, and returns them. */
-  finish(): Group[] {
-    const latest = new Map<string, Group>()
-    for (const group of this.#groups.size > 1 ? this.#groups : []) {
-      if (group.jobs.some(({ joins }) => joins !== 'any')) continue
+  finish(self: string, isSilent: (name: string) => boolean): Group[] {
+    if (this.#groups.size === 1) return [...this.#groups]
+    const willing = [...this.#groups].filter(({ jobs }) => jobs.every(({ joins }) => joins === 'any'))
+    const namesOf = (groups: readonly Group[]): string[] => {
       const names = new Set<string>()
-      for (const primaries of group.primaries) for (const name of primaries) names.add(name)
-      const signature = `${group.jobs[0]?.kind} ${[...names].sort()}`
-      const same = latest.get(signature)
-      if (same === undefined || same.size + group.size > 1) latest.set(signature, group)
-      else {
-        this.#join(same, group)
-        same.isMerged = true
-      }
+      for (const group of groups) for (const primaries of group.primaries) for (const name of primaries) names.add(name)
+      names.delete(self)
+      return [...names].sort()
+    }
+    for (const ofKind of Map.groupBy(willing, ({ jobs }) => jobs[0]?.kind).values()) {
+      const all = namesOf(ofKind)
+      const fits = ofKind.reduce((sum, { size }) => sum + size, 0) <= 1
+      const mayMix = ofKind[0]?.jobs[0]?.parts !== null && fits && all.length === 2 && !all.some(isSilent)
+      const bySignature = Map.groupBy(ofKind, (group) => namesOf([group]).join())
+      for (const groups of mayMix ? [ofKind] : bySignature.values()) this.#merge(groups, bySignature.size > 1 && mayMix)
     }
     return [...this.#groups]
+  }
+
+  #merge(groups: readonly Group[], isMixed: boolean): void {
+    let latest = groups[0] as Group
+    for (const group of groups.slice(1)) {
+      if (latest.size + group.size > 1) latest = group
+      else {
+        this.#join(latest, group)
+        latest.mixture = isMixed ? 'mixed' : 'merged'
+      }
+    }
   }
 
   #groupsOf(jobs: readonly Job[]): Group[] {

@@ -6,6 +6,7 @@ import type { LockedRequest, Part } from '../../../../src/cache/locks/request.ts
 import { AckMode, type Requester } from '../../../../src/cache/operation.ts'
 import { HALF_CLOSE_MS, MAX_GROUP_KEYS, MAX_HELD_MS } from '../../../../src/cache/options.ts'
 import type { ResponseRoom } from '../../../../src/cache/response-room.ts'
+import { CacheError } from '../../../../src/model/errors.ts'
 import { slotOf } from '../../../../src/model/slot.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
 import { FakeMember, FakeNetwork } from '../../fakes.ts'
@@ -24,7 +25,11 @@ function scene() {
   const clock = new FakeClock()
   const member = new FakeMember('self', new FakeNetwork(clock))
   const running: { group: Group; ended: (retry: Retry) => void }[] = []
-  const scheduler = new Scheduler(member.context(TIMEOUT_MS), (group, ended) => running.push({ group, ended }))
+  const scheduler = new Scheduler(
+    member.context(TIMEOUT_MS),
+    (group, ended) => running.push({ group, ended }),
+    (name) => name === 'silent',
+  )
   const answers: string[] = []
   const add = (name: string, words: string, requester = client(), change: Partial<LockedRequest> = {}): void => {
     const keys = words.split(' ').map((key) => Buffer.from(key))
@@ -88,6 +93,21 @@ test('unrelated requests share a group only if they need the same primaries', ()
   assert.equal(step(), ['aec', 'bd'])
 })
 
+test('a group is mixed only if two other primaries can decide it, and neither is silent', () => {
+  for (const [second, expected] of [
+    ['third', ['abc']],
+    ['silent', ['a', 'b', 'c']],
+  ] as const) {
+    const { add, step, route } = scene()
+    route('far', 'other')
+    route('away', second)
+    add('a', 'near far')
+    add('b', 'p q')
+    add('c', 'here away')
+    assert.equal(step(), expected)
+  }
+})
+
 test('a request without a primary holds up only its own connection', () => {
   const { add, step, route } = scene()
   const one = client()
@@ -142,7 +162,7 @@ test('a request that has failed in its group lets no successor overtake its pred
   for (const name of 'abc') add(name, 'x y', one)
   groups()
   const [{ group, ended }] = running.splice(0) as [(typeof running)[0]]
-  group.jobs[1]?.answer(null)
+  group.jobs[1]?.answer(new CacheError('OUT_OF_MEMORY', ''))
   ended('at-once')
   assert.equal([step(), step()], [['a'], ['c']])
 })
