@@ -9,7 +9,7 @@
  *    and cannot get it now. Such writes form no queue, so that writes to other keys go on.
  * 3. The disk of a store, while it is behind (`disk-queue.ts`).
  *
- * None of these needs a slot lock, and the first write of a queue leaves it even if its slot is
+ * None of these needs a lock, and the first write of a queue leaves it even if its slot is
  * locked. So a write that holds locks can wait here without a deadlock.
  *
  * While the disk of a store is full or failing, writes do not wait: their executor refuses them.

@@ -274,7 +274,7 @@ export class AtomicCommands {
 
   /**
    * Calls `execute`. If it throws, logs the exception and returns `FAILED`. The exception must not
-   * propagate into the cache, because the cache may be holding slot locks. A status code can also
+   * propagate into the cache, because the cache may be holding locks. A status code can also
    * be sent on to a client that is connected to another member, which an exception cannot.
    */
   #guarded(execute: () => Result): Result {

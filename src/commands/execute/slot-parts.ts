@@ -39,7 +39,7 @@ class SlotPart implements Part {
   readonly guards: Guard[] = []
   bytes = 0
   readonly keys: Buffer[] = []
-  /** One reply for each command. Empty without a result, `null` after an exception at the primary. */
+  /** One for each command. Empty without a result, `null` after an exception at the primary. */
   replies: readonly Buffer[] | null = []
   readonly #protocol: Protocol
   readonly #commands: UnitCommand[] = []

@@ -49,7 +49,7 @@ export interface Writer<S> {
 }
 
 /** Whether a primary answers a write without waiting for a replica or the disk. */
-export function answersAtOnce({ store }: Context, ack: AckMode): boolean {
+function answersAtOnce({ store }: Context, ack: AckMode): boolean {
   return ack === AckMode.Local && !new DiskWait(store).isOn
 }
 
@@ -87,8 +87,8 @@ export class Commit<S extends Share> {
   }
 
   /**
-   * Writes all locked shares. With `last`, that share is not locked yet, and goes first. `isOneCall`
-   * is true if no share needs several calls, whatever its size.
+   * Writes all locked shares. With `last`, that share is not locked yet, and goes first.
+   * `isOneCall` is true if no share needs several calls, whatever its size.
    */
   start(isOneCall: boolean, last?: S): void {
     const writers = [...this.#open.keys()].filter(({ writes }) => writes)

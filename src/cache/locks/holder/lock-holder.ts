@@ -127,7 +127,7 @@ export class LockHolder<S extends Share> {
     lock(0)
   }
 
-  /** Locks further keys of these shares at once. That is out of order, so `waitMs` must be short. */
+  /** Locks further keys of these shares at once. That is out of order, so keep `waitMs` short. */
   extend(shares: readonly S[], waitMs: number, ask: AskForLock<S>, done: (isLocked: boolean) => void): void {
     gather<S, boolean>(
       shares,

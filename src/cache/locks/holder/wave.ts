@@ -2,9 +2,9 @@
  * Wave: divides the jobs that begin together into groups. A group locks its keys once and has one
  * commit, so its jobs share their messages, but also their waits.
  *
- * Jobs are **related** if one must follow the other. Related jobs form a group. Groups that need the
- * same primaries are then **merged**. If a merged group must wait for a lock, its jobs start again
- * unmerged.
+ * Jobs are **related** if one must follow the other. Related jobs form a group. Groups that need
+ * the same primaries are then **merged**. If a merged group must wait for a lock, its jobs start
+ * again unmerged.
  *
  * Merged groups of parts may also be **mixed**: some of their jobs do not need every primary. A
  * silent primary must not hold up these jobs. So a mixed group has exactly two other primaries, of

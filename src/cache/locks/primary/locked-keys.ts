@@ -53,7 +53,7 @@ export class LockedKeys {
     return freed
   }
 
-  /** Whether a claim on these slots conflicts with any but `own`. O(slots + keys for each rival). */
+  /** Whether a claim on these slots conflicts with any but `own`. O(slots + keys per rival). */
   conflicts({ writes, keys }: Claim, slots: Iterable<number>, own?: Claim): boolean {
     if (this.#bySlot.size === 0) return false
     const compared = new Set([own])

@@ -189,7 +189,7 @@ export class Recovery {
     for (const { id } of calls) if (!unsure.has(id)) marks.add(encodeMark(recoveredName(gap.primary, id), ALL_PARTS))
   }
 
-  /** Executes what the entries lack of one call. Returns false if that is unknown for a slot. */
+  /** Executes what the entries lack of one call. False if that is unknown for a slot. */
   *#execute({ lock, executed, knows }: Gap, { id, call, sinceMs }: Found): Generator<void, boolean> {
     const { copies, runner } = this.#uses
     const from = executed(id) - call.first

@@ -2,8 +2,8 @@
  * Batch routes: several keys in one request. `POST /get` returns their values, `POST /delete`
  * deletes them. `POST /set`, which writes several keys, is in pairs-routes.ts.
  *
- * A batch is not atomic: each key is read or deleted separately, and other clients can write in
- * between.
+ * The values are those of one instant. Each key is deleted separately, and other clients can write
+ * in between.
  */
 
 import { deleteMany, readMany } from '../../../cache/many-operations.ts'
