@@ -190,7 +190,8 @@ export class Recovery {
   }
 
   /** Executes what the entries lack of one call. False if that is unknown for a slot. */
-  *#execute({ lock, executed, knows }: Gap, { id, call, sinceMs }: Found): Generator<void, boolean> {
+  *#execute(gap: Gap, { id, call, sinceMs }: Found): Generator<void, boolean> {
+    const { lock, executed, knows } = gap
     const { copies, runner } = this.#uses
     const from = executed(id) - call.first
     let isSure = true
