@@ -36,6 +36,7 @@ import type { MemberRecord } from '../../src/membership/record.ts'
 import { KeyRing } from '../../src/membership/signing/key-ring.ts'
 import { Codec, type ExchangeMessage, encodeMessage, type GossipMessage } from '../../src/membership/wire/codec.ts'
 import { encodeMeta } from '../../src/membership/wire/record-codec.ts'
+import { encodeMark } from '../../src/model/commit-marks.ts'
 import { Delta } from '../../src/model/delta.ts'
 import { Entry, ValueKind } from '../../src/model/entry.ts'
 import { decodeEntry, encodeEntry } from '../../src/model/entry-codec.ts'
@@ -189,6 +190,29 @@ const entry = (value: Entry): Sample =>
   )
 const outcome = (fields: Partial<Result>): Sample =>
   sample((out) => writeOutcome(out, Object.assign(new Result(), fields)), readOutcome)
+
+const FUNCTION = {
+  slot: 3,
+  timeoutMs: 4,
+  heardBytes: 5,
+  ack: 2,
+  stores: true,
+  keys: [text('key')],
+  body: text('body'),
+  origin: 'client',
+}
+const PART = { slot: 3, origin: 'client', noTouch: false, isRepeat: true, refusesValues: true, body: text('body') }
+const PARTS_CALL = {
+  id: 'a 1',
+  slots: [2, 3],
+  keyHashes: [6, 7],
+  waitMs: 4,
+  writes: true,
+  keepsLock: false,
+  ack: AckMode.All,
+  heardBytes: 5,
+  parts: [PART],
+}
 
 function partsResponse(response: PartsResponse): Sample {
   return { encode: () => PARTS.response.encode(response), decode: PARTS.response.decode }
@@ -372,6 +396,7 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
     frames.entry(ENTRY)
     frames.endUnit()
   }),
+  'frame: commit mark': frame((frames) => frames.commitMark(encodeMark('a 1', 2))),
   'frame: snapshot': frame((frames) => {
     frames.beginSnapshot(slotOf(ENTRY.key), true)
     frames.snapshotEntry(ENTRY, 7)
@@ -448,35 +473,31 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
   'term of a refusal': sample((out) => KNOWN_TERM.write(out, TERM), KNOWN_TERM.read),
   'no room': { encode: () => encodeError(new NoRoomError(7)) },
   'window full': { encode: () => encodeWindowFull(7) },
-  function: {
-    encode: () =>
-      encodeFunction({
-        slot: 3,
-        timeoutMs: 4,
-        heardBytes: 5,
-        ack: 2,
-        stores: true,
-        keys: [text('key')],
-        body: text('body'),
-        origin: 'client',
-      }),
+  function: { encode: () => encodeFunction(FUNCTION), decode: decodeFunction },
+  'function with its use of keys': {
+    encode: () => encodeFunction({ ...FUNCTION, keyUse: 'repeatable' }),
     decode: decodeFunction,
   },
-  parts: {
+  'parts with a record and guards': {
     encode: () =>
       PARTS.request.encode({
-        id: 'a 1',
-        slots: [2, 3],
-        keyHashes: [6, 7],
-        waitMs: 4,
-        writes: true,
-        keepsLock: false,
-        ack: AckMode.All,
-        heardBytes: 5,
-        parts: [{ slot: 3, origin: 'client', noTouch: false, isRepeat: true, refusesValues: true, body: text('body') }],
+        ...PARTS_CALL,
+        parts: [{ ...PART, isOperations: true }],
+        record: text('record'),
+        guards: [[text('key'), 8]],
       }),
     decode: PARTS.request.decode,
   },
+  'parts near a limit': partsResponse({
+    results: [],
+    error: null,
+    isFull: false,
+    isDiskFailing: false,
+    isNearLimit: true,
+    recovers: true,
+    sentBytes: 6,
+  }),
+  parts: { encode: () => PARTS.request.encode(PARTS_CALL), decode: PARTS.request.decode },
   'results of parts': partsResponse({
     results: [text('one'), text('two')],
     error: new CacheError('NOT_CONFIRMED', 'why'),
