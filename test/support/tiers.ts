@@ -32,6 +32,7 @@ export const ALSO_QUICK = [
   'test/simulation/copies.test.ts',
   'test/simulation/readiness.test.ts',
   'test/simulation/round-trips.test.ts',
+  'test/simulation/several-keys-1.test.ts',
   'test/simulation/several-keys/check.test.ts',
   'test/simulation/topology.test.ts',
   'test/integration/processes.test.ts',
