@@ -89,25 +89,38 @@ for (const [name, commandsOf] of Object.entries(REQUESTS)) {
 }
 
 test('a write that was acknowledged after a failover is not replaced by a late completion', () => {
-  for (const step of range(rounds(4, 12))) {
-    const scene = new TransactionScene('cache')
-    const [dead, via, other] = scene.members
-    const [a, b] = [scene.keyAt(dead), scene.keyAt(other)]
-    scene.setRoundTrip(ROUND_TRIP_MS)
-    scene.last(via, `MSET ${a} 0 ${b} 0`)
-    scene.connect(via).send([`MSET ${a} 1 ${b} 1`])
-    scene.run.clock.advance(ROUND_TRIP_MS + (step * ROUND_TRIP_MS) / 2)
-    scene.run.kill(dead.name)
-    const increments = [via, other].map((one) => scene.connect(one))
-    for (const one of increments) one.send([`INCRBY ${a} 10`])
-    scene.run.clock.advance(5000)
-    const added = increments.filter(({ replies }) => replies[0]?.startsWith(':')).length
-    const seen = increments.flatMap(({ replies }) => numbersOf(replies[0] ?? ''))
-    const [value] = numbersOf(scene.last(via, `GET ${a}`))
-    // If the MSET had not been decided, it has started again, and the increments saw the old value.
-    assert.is(value, seen.every((one) => one % 10 === 1) ? 1 + 10 * added : 1, `step ${step}`)
-    scene.run.close()
+  const scene = new TransactionScene('cache')
+  const [dead, ...others] = scene.members
+  const pairs = range(STEPS).map((step) => [dead, others[0]].map((one) => scene.keyAt(one, `${step}-`)))
+  scene.setRoundTrip(ROUND_TRIP_MS)
+  for (const [a, b] of pairs) scene.last(dead, `MSET ${a} 0 ${b} 0`)
+  for (const [a, b] of pairs) {
+    scene.connect(dead).send([`MSET ${a} 1 ${b} 1`])
+    scene.run.clock.advance(STEP_MS)
   }
+  scene.run.kill(dead.name)
+  scene.run.clock.advance(ROUND_TRIP_MS)
+  for (const [a] of pairs) for (const via of others) scene.connect(via).send([`INCRBY ${a} 10`])
+  scene.run.clock.advance(5000)
+  const values = pairs.map((keys) => numbersOf(scene.last(others[0], ['MGET', ...keys])).join())
+  assert.equal([...new Set(values)], ['21,1'])
+  scene.run.close()
+})
+
+test('a primary that is killed between the messages to two replicas leaves a request whole or absent', () => {
+  const scene = new TransactionScene('cache')
+  const { members, run } = scene
+  const [dead, other, unreached] = members
+  const keys = keysOf(scene, [0], 'key').concat(keysOf(scene, [0], 'more'))
+  scene.setRoundTrip(ROUND_TRIP_MS)
+  run.network.cut(dead.host, unreached.host)
+  scene.connect(dead).send([['EVAL', INCREMENT_ALL, `${keys.length}`, ...keys]])
+  run.clock.advance(3 * ROUND_TRIP_MS)
+  run.kill(dead.name)
+  run.clock.advance(5000)
+  const { length } = numbersOf(scene.last(other, ['MGET', ...keys]))
+  assert.ok(length === 0 || length === keys.length, `${length} of ${keys.length} keys`)
+  run.close()
 })
 
 test('pairs that need no result succeed although their primary is killed during the commit', () => {

@@ -8,22 +8,8 @@
  * Some rules matter only in states that random runs rarely reach. Their mutants name a test instead
  * of a seed.
  */
-import type { Rewrite } from './rewrites.ts'
-
-export type Mutant = {
-  /** What users would see with the wrong rule. */
-  readonly consequence: string
-  readonly rewrites: readonly Rewrite[]
-} & (
-  | { readonly seed: number; readonly severalKeys?: SeveralKeysFlags }
-  | { readonly file: string; readonly test: string }
-)
-
-/** Selects `--several-keys`. A fault and a few kinds of requests make the search short. */
-interface SeveralKeysFlags {
-  readonly fault?: string
-  readonly kinds?: string
-}
+import { SEVERAL_KEYS_MUTANTS } from '../several-keys/mutants.ts'
+import type { Mutant } from './rewrites.ts'
 
 const RANK_IGNORES_ANCESTRY = {
   file: 'placement/term.ts',
@@ -360,7 +346,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'false',
       },
     ],
-    seed: 31,
+    seed: 26,
   },
   'failed-writes-logged': {
     consequence: 'a write that failed on the smaller side evicts confirmed ones',
@@ -915,4 +901,5 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'lock-bystanders.test.ts',
     test: 'a bulk transaction holds up the requests for its keys',
   },
+  ...SEVERAL_KEYS_MUTANTS,
 }

@@ -18,6 +18,21 @@ export interface Rewrite {
   readonly replace: string
 }
 
+export type Mutant = {
+  /** What users would see with the wrong rule. */
+  readonly consequence: string
+  readonly rewrites: readonly Rewrite[]
+} & (
+  | { readonly seed: number; readonly severalKeys?: SeveralKeysFlags }
+  | { readonly file: string; readonly test: string }
+)
+
+/** Selects `--several-keys`. A fault and a few kinds of requests make the search short. */
+interface SeveralKeysFlags {
+  readonly fault?: string
+  readonly kinds?: string
+}
+
 const SOURCE = new URL('../../../src/', import.meta.url).href
 const OTHER = '?version=other'
 

@@ -1,0 +1,100 @@
+/**
+ * One mutant for each rule that keeps the promise for several keys. The checker finds most. The last
+ * three need a fault at one exact step, which a test arranges.
+ */
+import type { Mutant } from '../chaos/rewrites.ts'
+
+const RECOVERY = 'cache/locks/primary/recovery.ts'
+
+export const SEVERAL_KEYS_MUTANTS: Readonly<Record<string, Mutant>> = {
+  'read-unchecked': {
+    consequence: 'MGET returns values that never existed together',
+    rewrites: [{ file: 'cache/locks/read-check.ts', find: 'changedAgoUs > 0 &&', replace: 'false &&' }],
+    seed: 1,
+    severalKeys: { fault: 'none', kinds: 'set,mget,exec-get' },
+  },
+  'streams-read-unchecked': {
+    consequence: 'XREAD sees half of a transaction',
+    rewrites: [
+      { file: 'commands/execute/atomic-commands.ts', find: 'operation.flags |= Flag.WantChange', replace: '' },
+    ],
+    seed: 1,
+    severalKeys: { fault: 'none', kinds: 'exec-xadd,xread' },
+  },
+  'pairs-set-by-slot': {
+    consequence: 'concurrent POST /set leave keys mixed',
+    rewrites: [{ file: 'cache/options.ts', find: 'MAX_ATOMIC_PAIRS = 100', replace: 'MAX_ATOMIC_PAIRS = 1' }],
+    seed: 1,
+    severalKeys: { fault: 'none', kinds: 'post-set,mget' },
+  },
+  'keys-got-by-slot': {
+    consequence: 'POST /get sees half of an MSET',
+    rewrites: [{ file: 'cache/many-operations.ts', find: 'maxStaleMs > 0 || keys.length <= 1', replace: 'true' }],
+    seed: 1,
+    severalKeys: { fault: 'none', kinds: 'mset,post-get' },
+  },
+  'script-splits-transaction': {
+    consequence: 'other clients run between a script without keys and the rest of its transaction',
+    rewrites: [
+      { file: 'commands/execute/transaction.ts', find: '#splitsAtScripts = false', replace: '#splitsAtScripts = true' },
+    ],
+    seed: 1,
+    severalKeys: { fault: 'none', kinds: 'exec-keyless-script,exec-read,exec-get' },
+  },
+  'locks-all-shared': {
+    consequence: 'two writes of the same keys leave a mix of both',
+    rewrites: [
+      { file: 'cache/locks/primary/locked-keys.ts', find: '!keys.isDisjointFrom(other.keys)', replace: 'false' },
+    ],
+    seed: 1,
+    severalKeys: { fault: 'none', kinds: 'mset,mget' },
+  },
+  'dead-holder-not-completed': {
+    consequence: 'a killed holder leaves half of a write',
+    rewrites: [{ file: RECOVERY, find: 'if (lock.writes) this.#recover(', replace: 'if (false) this.#recover(' }],
+    seed: 1,
+    severalKeys: { fault: 'kill', kinds: 'mset,exec-write' },
+  },
+  'dead-primary-not-completed': {
+    consequence: 'a killed primary leaves half of a write',
+    rewrites: [{ file: RECOVERY, find: 'if (!isAnySharded()) return', replace: 'return' }],
+    seed: 1,
+    severalKeys: { fault: 'kill', kinds: 'mset,exec-write' },
+  },
+  'marks-ignored': {
+    consequence: 'the new primary executes a part that its copy has already',
+    rewrites: [{ file: RECOVERY, find: 'executedIn(marks, shareName(primary, id))', replace: '0' }],
+    seed: 1,
+    severalKeys: { fault: 'kill', kinds: 'exec-write,get' },
+  },
+  'recovery-blocks-nothing': {
+    consequence: 'a late completion replaces a newer write',
+    rewrites: [
+      {
+        file: 'cache/locks/primary/lock-table.ts',
+        find: 'this.#add(lock, [...slots], null)',
+        replace: 'this.#add(lock, [...slots], new Set())',
+      },
+    ],
+    file: 'commit.test.ts',
+    test: 'is not replaced by a late completion',
+  },
+  'sealed-record-accepted': {
+    consequence: 'a late call writes half of a request that has lost its other locks',
+    rewrites: [
+      {
+        file: 'cache/locks/primary/commit-records.ts',
+        find: 'this.#isSealed(id) || this.#isLost(holderOf(id)) || calls.some(({ primary }) => this.#isLost(primary))',
+        replace: 'false',
+      },
+    ],
+    file: '../cache/locks/primary/commit-records.test.ts',
+    test: 'a late record is refused',
+  },
+  'unit-with-different-replicas': {
+    consequence: 'a killed primary leaves half of a write whose slots have different replicas',
+    rewrites: [{ file: 'cache/cluster-cache.ts', find: 'this.#ownership.haveSameReplicas(slots)', replace: 'true' }],
+    file: 'commit.test.ts',
+    test: 'killed between the messages to two replicas',
+  },
+}
