@@ -224,8 +224,12 @@ export class Exemptions {
     const mayMiss = missingMs !== null && !this.#isStore && past.ends.some(precedesPowerCut)
     if (kind === 'blackout' && !past.hasLostVolume && !mayMiss) return false
     const slot = past.slotOf(key)
+    // The replica never got the write, and the substitute ended before the failover.
+    const leavesOldCopy = (end: End): boolean =>
+      past.disturbances(write).some(({ toMs }) => toMs >= end.atMs) &&
+      past.ends.some((other) => other !== end && isWithin(other.atMs, { fromMs: end.atMs, toMs: end.atMs + NOTICE_MS }))
     const mayBeOlder = (end: End): boolean =>
-      this.#isStore || past.hasLostVolume || (disks && end.atMs - write.toMs <= OLD_VOLUME_MS)
+      this.#isStore || past.hasLostVolume || leavesOldCopy(end) || (disks && end.atMs - write.toMs <= OLD_VOLUME_MS)
     const wasLast = (end: End): boolean =>
       this.#hadOtherFault({ fromMs: end.atMs, toMs: end.atMs + NOTICE_MS }, end) ||
       (past.givenUpMs[slot] ?? []).some((ms) => ms <= end.atMs && past.lackedCopies({ fromMs: ms, toMs: ms }, end))

@@ -543,11 +543,12 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     test: 'two of five expected members refuse writes',
   },
   'slots-not-locked': {
-    consequence: 'transactions over several slots see parts of each other, and lose updates',
+    consequence: 'requests for one key see or change half of a transaction',
     rewrites: [
       { file: 'cache/locks/primary/lock-table.ts', find: 'this.#context.ownership.lockSlots(added)', replace: '' },
     ],
     seed: 1,
+    severalKeys: { fault: 'none', kinds: 'set,get,mset' },
   },
   'scripts-retried': {
     consequence: 'a script whose answer was lost is sent again, and runs twice',
