@@ -547,7 +547,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       { file: 'cache/locks/primary/lock-table.ts', find: 'this.#context.ownership.lockSlots(added)', replace: '' },
     ],
-    seed: 1,
+    seed: 10,
     severalKeys: { fault: 'none', kinds: 'set,get,mset' },
   },
   'scripts-retried': {

@@ -1,6 +1,6 @@
 /**
- * One mutant for each rule that keeps the promise for several keys. The checker finds most. The last
- * three need a fault at one exact step, which a test arranges.
+ * One mutant for each rule that keeps the promise for several keys. The checker finds most. The
+ * last three need a fault at one exact step, which a test arranges.
  */
 import type { Mutant } from '../chaos/rewrites.ts'
 
