@@ -54,7 +54,8 @@ for (const profile of ['cache', 'read-heavy', 'store'] as const) {
       const scene = new PipelineScene(profile, seed)
       const { run } = scene
       const random = new SeededRandom(seed)
-      const model = new SimulatedConnection(respClient({ cache: localCache().cache, clock: run.clock }).commands)
+      const { clock } = run
+      const model = new SimulatedConnection(respClient({ cache: localCache({ clock }).cache, clock }).commands)
       const [stopping, other] = scene.membersFor('{0}')
       let isStopped = false
       // A replica may lack a write through another member, so the client stays at its member.

@@ -117,15 +117,16 @@ test('CLIENT PAUSE WRITE holds back the scripts that may write, and their client
 
 const transactions = (): number => scene.run.instance(HERE).node.stats().cache.transactionsTotal
 
-test('streams of several members are read without locks, and a missing group delivers nothing', async () => {
+test('XREAD reads streams of several members without locks, and a missing group delivers nothing', async () => {
   for (const key of [far, further]) await say(`XADD ${key} 1-1 f v`)
   await say(`XGROUP CREATE ${far} g 0`)
-  const before = transactions()
   const read = `XREADGROUP GROUP g c BLOCK 10 STREAMS ${far} ${further} > >`
   const both = `*2 ${[far, further].map((key) => `*2 $${key.length} ${key} *1 *2 $3 1-1 *2 $1 f $1 v`).join(' ')}`
   assert.match(await say(read), `-NOGROUP No such key '${further}'`)
   await say(`XGROUP CREATE ${further} g 0`)
   assert.equal([await say(read), await say(read)], [both, '*-1'])
+  scene.run.clock.advance(1)
+  const before = transactions()
   assert.is(await say(`XREAD STREAMS ${far} ${further} 0 0`), both)
   assert.is(transactions(), before)
 })

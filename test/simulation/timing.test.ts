@@ -112,7 +112,7 @@ test('the wait for locks is queue', () => {
 test('another primary reports what a request has waited for', () => {
   const { waitedFor } = measure((cache, timing, done) => {
     cache.transact(
-      [setOf(near, 'v'), setOf(far, 'v')],
+      [getOf(near), setOf(far, 'v')],
       () => {},
       () => {},
     )

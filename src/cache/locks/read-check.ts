@@ -26,6 +26,7 @@ export class ReadCheck {
   readonly #clock: Clock
   readonly #startedMs: number
   #mustRepeat = false
+  #isStarting = false
 
   /** Create the check in the callback that begins the first read, or earlier. */
   constructor(clock: Clock) {
@@ -37,7 +38,15 @@ export class ReadCheck {
     return this.#mustRepeat || this.#clock.cachedNow() - this.#startedMs > REPORTED_CHANGE_MS
   }
 
+  /** Begins the reads of a new check. Those that finish at once have the values of this moment. */
+  start(read: () => void): void {
+    this.#isStarting = true
+    read()
+    this.#isStarting = false
+  }
+
   saw({ changedAgoUs }: Outcome): void {
+    if (this.#isStarting) return
     if (changedAgoUs > 0 && changedAgoUs <= Math.max(1, (this.#clock.cachedNow() - this.#startedMs) * 1000))
       this.#mustRepeat = true
   }

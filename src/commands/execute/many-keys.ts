@@ -127,7 +127,9 @@ export function executeKeys(
     order.expect(operations.length, check !== null)
     for (let at = 1; check !== null && at <= executed; at++)
       order.keepFromWrites(slotIn(cache.database, args.buffer, args.start(at), args.end(at)))
-    executeMany(order, clock, operations, save, finish)
+    const read = (): void => executeMany(order, clock, operations, save, finish)
+    if (whole === null && check !== null) check.start(read)
+    else read()
   }
 }
 

@@ -32,6 +32,14 @@ test('a read is repeated only if one of its slots has changed since it began, a 
   assert.equal([read(check, 1), read(check, 3), read(check, 2), read(check, 1)], [false, false, true, true])
 })
 
+test('a read that finishes at once is not repeated for a write just before it', () => {
+  const { clock, change, read } = scene()
+  const check = new ReadCheck(clock)
+  change(1)
+  check.start(() => read(check, 1))
+  assert.equal([check.mustRepeat, read(check, 1)], [false, true])
+})
+
 test('a read that takes longer than changes are reported is repeated', () => {
   const { clock, change, agoUs } = scene()
   const check = new ReadCheck(clock)
