@@ -15,7 +15,7 @@ const OPTIONS = {
 } as const
 
 /** Enough for the fields of `TCP_INFO` that callers read. */
-const optionValue = Buffer.alloc(216)
+const optionValue = Buffer.alloc(232)
 const optionBytes = Buffer.alloc(4)
 
 const libc = loadLibc()

@@ -1,7 +1,8 @@
 /**
  * Reply gate: the reply to a write leaves only after the kernel has the write, in the log and in
- * the streams to the replicas. The kernel keeps these bytes if this process is killed. Nothing here
- * waits for an acknowledgement or a sync. This is the "output commit" of rollback recovery.
+ * the streams to the replicas. A stream counts only the bytes for which the replica's kernel has
+ * room, because a kill drops the others (`transport/send-window.ts`). Nothing here waits for an
+ * acknowledgement or a sync. This is the "output commit" of rollback recovery.
  *
  * The log and each stream have an `Outlet`. Replies wait in rounds: a round flushes all outlets,
  * and ends when they have passed on what they had at its start. Later replies collect for the next

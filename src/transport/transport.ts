@@ -68,7 +68,8 @@ export interface MessageStream {
    * unless `headroom` is given. `headroom` is the number of unused bytes before the message in its
    * underlying buffer. With it, the buffer must not change until the receiver has acknowledged the
    * message or the stream has ended. `sent` is called in a later turn, when the kernel has the
-   * message. If the stream breaks first, `sent` may or may not be called.
+   * message, and on a dialled stream the peer's kernel has room for it (`send-window.ts`). If the
+   * stream breaks first, `sent` may or may not be called.
    */
   send(message: Buffer, headroom?: number, sent?: () => void): void
   /** Bytes that were queued and not sent yet. */

@@ -8,6 +8,7 @@ import * as assert from 'uvu/assert'
 import { MAX_BATCHED_BYTES } from '../../src/cache/options.ts'
 import type { Instance } from '../support/cluster.ts'
 import { Disks } from '../support/disks.ts'
+import { RECEIVE_WINDOW_BYTES } from '../support/memory-network.ts'
 import { commandsOf } from '../support/pipeline-scene.ts'
 import { rounds } from '../support/rounds.ts'
 import { partOf, Scene, tagWhere } from '../support/scene.ts'
@@ -112,6 +113,47 @@ for (const [name, describe] of Object.entries(WRITES)) {
     })
   }
 }
+
+test('the kill of a primary during a short pause of its replica loses no acknowledged write', () => {
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const scene = new Scene({ nodes: 3, seed })
+    const [primary, ...others] = scene.members as [Instance, Instance, Instance]
+    const { key } = prepare(scene, primary)
+    const value = 'v'.repeat(RECEIVE_WINDOW_BYTES / 10)
+    const writer = new SimulatedConnection(commandsOf(primary))
+    for (const { clock } of others) clock.pause()
+    for (let ms = 0; ms < 50; ms++) {
+      writer.send([`SET ${key}${ms} ${value}`])
+      scene.clock.advance(1)
+    }
+    const acknowledged = writer.replies.map((_, i) => `${key}${i}`)
+    assert.ok(acknowledged.length > 0, 'replies wait for no acknowledgement')
+    scene.kill(primary.name)
+    scene.clock.advance(10)
+    for (const { clock } of others) clock.resume()
+    assert.equal(
+      say(scene, others[0], [`EXISTS ${acknowledged.join(' ')}`]),
+      [`:${acknowledged.length}`],
+      `seed ${seed}`,
+    )
+    scene.close()
+  }
+})
+
+test('a frozen replica pauses the replies to large writes once', () => {
+  const scene = new Scene({ nodes: 3, seed: 1 })
+  const [primary, ...others] = scene.members as [Instance, Instance, Instance]
+  const { key } = prepare(scene, primary)
+  others.find((member) => partOf(member, key) === 'replica')?.clock.pause()
+  const waitsMs = Array.from({ length: 10 }, () => {
+    const beganMs = scene.clock.now()
+    say(scene, primary, [`SET ${key} ${'v'.repeat(RECEIVE_WINDOW_BYTES / 2)}`])
+    return scene.clock.now() - beganMs
+  })
+  const pausesMs = waitsMs.filter((ms) => ms > 1)
+  assert.ok(pausesMs.length === 1 && pausesMs.every((ms) => ms <= 250), waitsMs.join())
+  scene.close()
+})
 
 test('an invalidation is in the log of every member when it is acknowledged', () => {
   for (const command of ['FLUSHALL', 'INVALIDATE PREFIX a', 'INVALIDATE TAG t']) {

@@ -4,6 +4,9 @@
  * if a host dies. A cut is between two hosts and may be in one direction. A firewall may drop what
  * is cut, or reject it.
  *
+ * A paused replica takes only one receive window of its stream. The rest stays with the primary,
+ * and is lost if the primary is killed.
+ *
  * A host is the part of an address before its last colon.
  */
 
@@ -37,6 +40,7 @@ const STREAM_BREAKS_AFTER_MS = 3_000
 const RETRY_MS = 50
 /** The longest message that passes a path with a wrong MTU. */
 const SMALL_BYTES = 1400
+export const RECEIVE_WINDOW_BYTES = 128 * 1024
 
 export class MemoryNetwork {
   readonly #clock: FakeClock
@@ -326,6 +330,12 @@ class Wire {
   readonly #arrival = { out: 0, back: 0 }
   readonly #early: Buffer[] = []
   readonly #stalled = { out: [] as Buffer[], back: [] as Buffer[] }
+  /** The messages of a replication stream that wait for the window of a paused acceptor. */
+  readonly #unsent: { readonly message: Buffer; readonly sent: (() => void) | undefined }[] = []
+  /** The bytes that have been sent to that acceptor during its pause. */
+  #unreadBytes = 0
+  /** Whether a paused acceptor still reads what had arrived when the stream broke. */
+  #keepsUnread = false
 
   constructor(
     network: MemoryNetwork,
@@ -372,6 +382,7 @@ class Wire {
 
   break(reason: string): void {
     if (this.ended) return
+    this.#keepsUnread = this.#channel === 'replication' && this.#dialler.clock.dead
     this.#finish()
     this.#dialler.clock.run(() => this.#diallerHandlers.closed(reason))
     this.#acceptor?.clock.run(() => this.#acceptorHandlers?.closed(reason))
@@ -388,6 +399,10 @@ class Wire {
     return {
       send: (message, _headroom, sent) => {
         if (this.ended || sender()?.clock.dead) return
+        if (direction === 'out' && !this.#takeWindow(message.length)) {
+          this.#unsent.push({ message: Buffer.from(message), sent })
+          return
+        }
         if (sent !== undefined) sender()?.clock.soon(sent)
         if (this.#acceptor === null) this.#early.push(Buffer.from(message))
         else this.#send(direction, Buffer.from(message))
@@ -404,6 +419,25 @@ class Wire {
           other?.clock.run(() => handlers?.closed('ended by the other side')),
         )
       },
+    }
+  }
+
+  /** Returns false if a message from the dialler must wait until the acceptor resumes. */
+  #takeWindow(bytes: number): boolean {
+    const clock = this.#acceptor?.clock
+    if (this.#channel !== 'replication' || clock === undefined) return true
+    if (!clock.paused && this.#unsent.length === 0) return true
+    if (this.#unreadBytes === 0) clock.run(() => this.#openWindow())
+    this.#unreadBytes += bytes
+    return this.#unreadBytes <= RECEIVE_WINDOW_BYTES
+  }
+
+  #openWindow(): void {
+    this.#unreadBytes = 0
+    for (const { message, sent } of this.#unsent.splice(0)) {
+      if (this.ended || this.#dialler.clock.dead) return
+      if (sent !== undefined) this.#dialler.clock.soon(sent)
+      this.#send('out', message)
     }
   }
 
@@ -432,7 +466,7 @@ class Wire {
         if (this.ended) return
         to.clock.run(() => {
           const handlers = direction === 'out' ? this.#acceptorHandlers : this.#diallerHandlers
-          if (this.ended) return
+          if (this.ended && !this.#keepsUnread) return
           this.#network.tap?.('message', from.name, to.name, message)
           handlers?.message(message)
         })

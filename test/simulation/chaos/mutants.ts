@@ -30,6 +30,18 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'killed-process.test.ts',
     test: 'SET at its primary survives the kill of that primary',
   },
+  'reply-before-window': {
+    consequence: 'a killed primary loses the acknowledged writes that waited for a paused replica',
+    rewrites: [
+      {
+        file: 'replication/stream/sender.ts',
+        find: 'link.send(message, MESSAGE_HEADROOM, () => {',
+        replace: 'link.send(message, MESSAGE_HEADROOM); this.#clock.soon(() => {',
+      },
+    ],
+    file: 'killed-process.test.ts',
+    test: 'the kill of a primary during a short pause of its replica loses no acknowledged write',
+  },
   'forwarded-reply-before-stream': {
     consequence: 'a killed primary loses a write that it has acknowledged to another member',
     rewrites: [
