@@ -198,13 +198,12 @@ export class Database implements Cache {
       this.#checkAndSet(requests, 0, done, timing)
       return
     }
-    const operations = requests.map((request) => Object.assign(setOf(new Operation(), request), { timing }))
-    for (const operation of operations) this.#storeKeys(operation)
-    const refusal = operations
-      .values()
-      .map((one) => this.#check.refusalOf(one))
-      .find((one) => one !== null)
-    if (refusal !== undefined) {
+    const operations = requests.map((request) => setOf(new Operation(), request))
+    for (const operation of operations) {
+      operation.timing = timing
+      this.#storeKeys(operation)
+      const refusal = this.#check.refusalOf(operation)
+      if (refusal === null) continue
       done(refusal, null)
       return
     }

@@ -23,6 +23,7 @@ import type { Part } from './request.ts'
 
 /** The encoded size of an operation, in addition to its key and value. */
 const OPERATION_BYTES = 32
+const NO_GUARDS: Part['guards'] = []
 
 /** Whether no operation depends on another, and no limit can refuse one after the first write. */
 export function areDivisible(operations: readonly Operation[]): boolean {
@@ -40,38 +41,64 @@ export interface Outcomes {
 }
 
 export function partsOf(operations: readonly Operation[], outcomes: Outcomes): Part[] {
-  const bySlot = Map.groupBy(operations.keys(), (index) => slotOf((operations[index] as Operation).keyBytes()))
-  return Array.from(bySlot, ([slot, indices]): Part => {
-    const own = indices.map((index) => operations[index] as Operation)
-    const writes = own.some(({ code }) => operationRow(code)?.writes)
-    const bytes = own.reduce((sum, one) => sum + one.bytes + OPERATION_BYTES, 0)
-    return {
-      slot,
-      writes,
-      stores: writes,
-      usesOtherKeys: false,
-      isOperations: true,
-      needsResult: !writes,
-      guards: [],
-      bytes,
-      keys: own.map((one) => one.keyBytes()),
-      encode: () => {
-        const writer = new ByteWriter(bytes)
-        for (const one of own) writeOperation(writer, one)
-        return writer.view()
-      },
-      onResult: (result) => {
-        const reader = new ByteReader(result)
-        for (const index of indices) {
-          if (reader.u8() === ResponseStatus.Done) outcomes.list[index] = readOutcome(reader)
-          else {
-            outcomes.error = readError(reader)
-            return
-          }
-        }
-      },
+  const bySlot = new Map<number, OperationsPart>()
+  for (const [index, operation] of operations.entries()) {
+    const slot = slotOf(operation.key, operation.keyStart, operation.keyEnd)
+    bySlot.getOrInsertComputed(slot, () => new OperationsPart(slot, operations, outcomes)).add(index)
+  }
+  return [...bySlot.values()]
+}
+
+class OperationsPart implements Part {
+  readonly slot: number
+  readonly usesOtherKeys = false
+  readonly isOperations = true
+  readonly guards: Part['guards'] = NO_GUARDS
+  readonly keys: Buffer[] = []
+  writes = false
+  bytes = 0
+  readonly #operations: readonly Operation[]
+  readonly #outcomes: Outcomes
+  readonly #indices: number[] = []
+
+  constructor(slot: number, operations: readonly Operation[], outcomes: Outcomes) {
+    this.slot = slot
+    this.#operations = operations
+    this.#outcomes = outcomes
+  }
+
+  get stores(): boolean {
+    return this.writes
+  }
+
+  get needsResult(): boolean {
+    return !this.writes
+  }
+
+  add(index: number): void {
+    const operation = this.#operations[index] as Operation
+    this.#indices.push(index)
+    this.keys.push(operation.keyBytes())
+    this.writes ||= operationRow(operation.code)?.writes === true
+    this.bytes += operation.bytes + OPERATION_BYTES
+  }
+
+  encode(): Buffer {
+    const writer = new ByteWriter(this.bytes)
+    for (const index of this.#indices) writeOperation(writer, this.#operations[index] as Operation)
+    return writer.view()
+  }
+
+  onResult(result: Buffer): void {
+    const reader = new ByteReader(result)
+    for (const index of this.#indices) {
+      if (reader.u8() !== ResponseStatus.Done) {
+        this.#outcomes.error = readError(reader)
+        return
+      }
+      this.#outcomes.list[index] = readOutcome(reader)
     }
-  })
+  }
 }
 
 /** Executes an encoded part, and returns its result. */
