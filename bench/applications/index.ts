@@ -15,6 +15,9 @@ import { temporaryFolder } from '../temporary-folder.ts'
 const WORKLOADS = {
   import: 'pipelines of 1,000 `SET`',
   mget: '`MGET` of 50 keys, six connections',
+  contended: '`MGET` of 10 keys that others write',
+  pushes: 'pipelines of `SET` and `LPUSH`',
+  pairs: '`POST /set` of two pairs, `MSET` in Valkey',
   sessions: 'sessions: `HGETALL`, then `MULTI`',
   limits: 'rate limits: rate-limiter-flexible',
   jobs: 'BullMQ, 50 jobs in a call',
@@ -30,7 +33,8 @@ export async function measureApplications({ rounds, quick }: Plan): Promise<Sect
   for (const file of ['package.json', 'load.mjs']) copyFileSync(join(import.meta.dirname, file), join(cwd, file))
   await runProgram('npm', ['install', '--silent'], PROGRAM_MS, { cwd })
   const rateOf = async (workload: string, servers: readonly ServerProcess[], seconds: number): Promise<number> => {
-    const load = [process.execPath, 'load.mjs', workload, quick ? 1 : seconds, ...servers.map(({ port }) => port)]
+    const ports = servers.map(({ port, httpPort }) => `${port}:${httpPort ?? ''}`)
+    const load = [process.execPath, 'load.mjs', workload, quick ? 1 : seconds, ...ports]
     return Number(await runProgram('taskset', ['--cpu-list', BOTH_CORES, ...load.map(String)], PROGRAM_MS, { cwd }))
   }
   const rows: string[][] = []

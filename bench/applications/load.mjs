@@ -1,8 +1,10 @@
 /**
- * `node load.mjs WORKLOAD SECONDS PORT...` runs one workload with the libraries that applications
- * use, and prints its calls per second. `index.ts` installs the libraries.
+ * `node load.mjs WORKLOAD SECONDS PORT[:HTTP_PORT]...` runs one workload with the libraries that
+ * applications use, and prints its calls per second. `index.ts` installs the libraries.
  */
 import { strict as assert } from 'node:assert'
+import { once } from 'node:events'
+import { request } from 'node:http'
 import { Queue, Worker } from 'bullmq'
 import Redis from 'ioredis'
 import { RateLimiterRedis } from 'rate-limiter-flexible'
@@ -11,7 +13,8 @@ const [name, seconds, ...ports] = process.argv.slice(2)
 const VALUE = 'x'.repeat(300)
 const random = (below) => Math.floor(Math.random() * below)
 const times = (length, make) => Array.from({ length }, (_, i) => make(i))
-const connect = (i) => new Redis({ port: Number(ports[i % ports.length]), maxRetriesPerRequest: null })
+const portsOf = (i) => ports[i % ports.length].split(':').map(Number)
+const connect = (i) => new Redis({ port: portsOf(i)[0], maxRetriesPerRequest: null })
 
 async function exec(commands) {
   for (const [error] of await commands.exec()) assert.ifError(error)
@@ -26,6 +29,27 @@ const WORKLOADS = {
   mget() {
     const keys = () => times(50, () => `key:${random(1000)}`)
     return times(6, connect).map((redis) => async () => assert.equal((await redis.mget(keys()))[49], VALUE))
+  },
+  contended() {
+    const key = () => `hot:${random(100)}`
+    return times(24, connect).map((redis, i) => () => (i % 2 ? redis.set(key(), VALUE) : redis.mget(times(10, key))))
+  },
+  pushes() {
+    const job = () => [
+      ['set', `job:${random(50_000)}`, VALUE],
+      ['lpush', `queue:${random(1000)}`, 'id'],
+    ]
+    return times(12, connect).map((redis) => () => exec(redis.pipeline(times(10, job).flat())))
+  },
+  pairs() {
+    const pairs = () => Object.fromEntries(times(2, () => [`pair:${random(50_000)}`, VALUE]))
+    const post = async (port) => {
+      const sent = request({ host: '127.0.0.1', port, path: '/set', method: 'POST' }).end(JSON.stringify(pairs()))
+      const [response] = await once(sent, 'response')
+      assert.ok(response.statusCode < 300)
+      await once(response.resume(), 'end')
+    }
+    return times(48, connect).map((redis, i) => () => (portsOf(i)[1] ? post(portsOf(i)[1]) : redis.mset(pairs())))
   },
   sessions(redis) {
     return times(50, () => async () => {
