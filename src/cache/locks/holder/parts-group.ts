@@ -7,6 +7,7 @@
  *    list takes several calls.
  *
  * The last primary usually gets its parts with the request for its lock, which saves a round trip.
+ * If the group only reads, all primaries do. Their results count once the last lock is granted.
  */
 import { CallKind, type RecordedCall } from '../../../generated/peer.ts'
 import { CacheError } from '../../../model/errors.ts'
@@ -39,6 +40,8 @@ class PartsShare extends Share {
   next = 0
   /** The executed parts whose confirmation by the replicas comes with the last response. */
   readonly unconfirmed: JobPart[] = []
+  /** Reads that were executed with the request for the lock, and the parts at that time. */
+  early: { readonly of: readonly JobPart[]; readonly call: PartsCall; readonly response: PartResults } | null = null
 }
 
 /** The request for a lock that travels with the parts, and what to do if only the lock succeeds. */
@@ -72,15 +75,21 @@ export class PartsGroup extends GroupRun<PartsShare> implements Writer<PartsShar
     const fields = { slots: [...share.slots], keyHashes: keyHashesOf(share), guards: guardsOf(share), waitMs }
     const isNeeded = share.parts.every(({ job }) => !job.isAnswered)
     const isMixed = this.group.mixture === 'mixed'
-    if (isNeeded && !isMixed && Commit.mayWriteWithLock(this.holder, share, this.ack)) {
+    if (isNeeded && this.writes && !isMixed && Commit.mayWriteWithLock(this.holder, share, this.ack)) {
       this.#withLock = { fields, locked }
       this.#commit(share)
-    } else {
-      const call = { ...this.#callOf(share, [], true), ...fields }
-      this.#send(share, call, isMixed ? 1.5 * waitMs : lockTimeoutMs(waitMs), (_failure, response) =>
-        this.#locked(share, response, locked),
-      )
+      return
     }
+    const { primaries, shares } = this.holder
+    const reads = !this.writes && primaries.hasJustAnswered(share.name) ? sectionOf(share.parts, 0) : []
+    const isDone = reads.length === share.parts.length && share === shares.at(-1)
+    const call = { ...this.#callOf(share, reads, !isDone), ...fields }
+    const timeoutMs = lockTimeoutMs(waitMs) + (reads.length > 0 ? this.uses.context.forwardTimeoutMs / 2 : 0)
+    this.#send(share, call, isMixed ? 1.5 * waitMs : timeoutMs, (_failure, response) => {
+      if (reads.length > 0 && response !== null && 'results' in response)
+        share.early = { of: share.parts, call, response }
+      this.#locked(share, response, locked)
+    })
   }
 
   /** Handles the response to a request for a lock that has executed nothing. */
@@ -129,7 +138,13 @@ export class PartsGroup extends GroupRun<PartsShare> implements Writer<PartsShar
   }
 
   write(share: PartsShare, record: Buffer | undefined, answer: (answer: Answer) => void): void {
-    const { clock, forwardTimeoutMs } = this.uses.context
+    const { early } = share
+    share.early = null
+    if (early?.of === share.parts) {
+      this.#answered(share, early.call, early.response, answer)
+      return
+    }
+    const { forwardTimeoutMs } = this.uses.context
     const withLock = this.#withLock
     const parts = sectionOf(share.parts, share.next)
     const call = { ...this.#callOf(share, parts, share.next + parts.length < share.parts.length), record }
@@ -143,15 +158,22 @@ export class PartsGroup extends GroupRun<PartsShare> implements Writer<PartsShar
       } else if (withLock !== null && (response.isFull || response.isDiskFailing || response.isNearLimit)) {
         this.holder.commit = null
         this.#locked(share, response, withLock.locked)
-      } else if (this.#received(share, call, response)) answer('executed')
-      else {
-        const resume = (): void => this.write(share, undefined, answer)
-        if (response.results.length > 0 || response.sentBytes !== call.heardBytes) clock.queue.add(resume)
-        // The primary's earlier results for this member still wait for a replica or the disk.
-        else clock.after(LOCK_RETRY_MS, resume)
-        answer('begun')
-      }
+      } else this.#answered(share, call, response, answer)
     })
+  }
+
+  #answered(share: PartsShare, call: PartsCall, response: PartResults, answer: (answer: Answer) => void): void {
+    const { clock } = this.uses.context
+    if (this.#received(share, call, response)) {
+      if (call.keepsLock) this.holder.release(share)
+      answer('executed')
+      return
+    }
+    const resume = (): void => this.write(share, undefined, answer)
+    if (response.results.length > 0 || response.sentBytes !== call.heardBytes) clock.queue.add(resume)
+    // The primary's earlier results for this member still wait for a replica or the disk.
+    else clock.after(LOCK_RETRY_MS, resume)
+    answer('begun')
   }
 
   *callsOf(share: PartsShare): Generator<RecordedCall> {
