@@ -21,8 +21,9 @@ export const EXEMPTIONS = {
     'The same happens if the losing primary crashes before the partition ends.',
   'last moments':
     'A primary whose node is lost loses the unconfirmed writes of its last 100 ms. ' +
-    'A killed primary loses only writes that got no reply. ' +
-    'If its replica was unreachable or too slow, any crash loses the writes of the last 3 s.',
+    'A killed primary can lose those that the network has not taken yet. ' +
+    'If its replica was unreachable, or stalled for 180 ms or a tenth of the time, ' +
+    'any crash loses the writes of the last 3 s.',
   'power cut':
     'If all members with a complete copy lose power, a cache can lose the writes of the last 2 s. ' +
     'A store loses only writes that got no reply.',
