@@ -131,8 +131,10 @@ async function valueAfterCall(method: string, end: 'cancel' | 'close' | 'wait', 
   const cache = cacheWithKey()
   await withGrpc({ cache, clientMemory: clientMemory({ runsLateDeletions: isCache }) }, async ({ port, observed }) => {
     const upstream = connect({ port, host: '127.0.0.1', noDelay: true }).on('error', () => {})
+    const accepted: Socket[] = []
     let held: Buffer[] | null = null
     const proxy = createServer((socket: Socket) => {
+      accepted.push(socket)
       upstream.pipe(socket.on('error', () => {}))
       socket.on('data', (bytes: Buffer) => (held === null ? upstream.write(bytes) : held.push(bytes)))
     })
@@ -151,7 +153,7 @@ async function valueAfterCall(method: string, end: 'cancel' | 'close' | 'wait', 
       await (end === 'wait' ? call : until(() => observed.length === 2))
     } finally {
       client.close()
-      upstream.destroy()
+      for (const socket of [upstream, ...accepted]) socket.destroy()
       proxy.close()
     }
   })
