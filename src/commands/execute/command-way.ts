@@ -1,7 +1,7 @@
 /** Command way: describes Redis commands to `wayOf`, which chooses how they are executed. */
 import type { Limits } from '../../cache/cache.ts'
 import { type Way, wayOf } from '../../cache/locks/way.ts'
-import { slotOf } from '../../model/slot.ts'
+import { isSharded, slotOf } from '../../model/slot.ts'
 import type { Session, Watch } from '../session/session.ts'
 import { keyAfter } from '../table/key-positions.ts'
 import { findsKeys, mayWrite, slotOfCommand, type UnitCommand } from './unit-command.ts'
@@ -10,8 +10,10 @@ import { findsKeys, mayWrite, slotOfCommand, type UnitCommand } from './unit-com
 export function wayOfCommand(session: Session, one: UnitCommand): Way {
   const { action, writes } = one.command
   const isByKey = action.kind === 'many' && !action.atomic
-  // The only member reads many keys in time slices, so other clients can write in between.
-  const isSpread = (!session.cache.cluster.alone || (isByKey && !writes)) && slotOfCommand(one) === null
+  // The only member reads key after key, as time and memory allow, so others can write in between.
+  const isSpread = session.cache.cluster.alone
+    ? isByKey && !writes && isSharded(one.database)
+    : slotOfCommand(one) === null
   return wayOf({
     isSpread,
     isExempt: isByKey && (writes ? action.plain === undefined : session.readStaleMs > 0),
