@@ -5,31 +5,23 @@
  * RESP reply. An atomic script gets that reply at once, so it may use only the keys that it holds,
  * and no command that waits for other members. If the script may be attempted several times, its
  * messages and log entries are deferred until the commit. A script in time slices sends each
- * command as a separate request, and waits for the reply.
+ * command as a separate request (`sliced-calls.ts`).
  *
  * `script-runner.ts` decides how a script runs, and `scripting/` converts between RESP and Lua.
  */
 import type { Cache, Execute } from '../../cache/cache.ts'
-import { type Operation, operationRow, type Requester } from '../../cache/operation.ts'
-import { SMALL_RESULT_BYTES } from '../../cache/response-room.ts'
+import { operationRow } from '../../cache/operation.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { OVER_LIMIT, overLimit } from '../../model/errors.ts'
 import { isSharded, slotIn } from '../../model/slot.ts'
-import {
-  MEMORY_PER_REPLY_BYTE,
-  MIN_MEMORY_BYTES,
-  type Protocol,
-  type ScriptClient,
-  type ScriptEngine,
-  type ScriptInput,
-} from '../../scripting/index.ts'
+import type { Protocol, ScriptEngine, ScriptInput } from '../../scripting/index.ts'
 import { Arguments } from '../arguments.ts'
 import { type AtomicCommands, executeCommand } from '../execute/atomic-commands.ts'
 import { CommandReply } from '../execute/command-reply.ts'
 import { runDirect } from '../execute/direct-command.ts'
-import { adaptTo, rememberKeys } from '../execute/pipeline.ts'
-import { isOnKeys, TransactionExecutor } from '../execute/transaction.ts'
+import { rememberKeys } from '../execute/pipeline.ts'
+import { isOnKeys } from '../execute/transaction.ts'
 import { ReplyError } from '../reply-error.ts'
 import { errorOf } from '../reply-writer.ts'
 import type { KeylessRun, ScriptUnit, Session } from '../session/session.ts'
@@ -75,57 +67,19 @@ interface Context {
   readonly readOnly: boolean
   /** `null` if the script is not atomic: each of its commands is then a request of its own. */
   readonly atomic: Atomic | null
-  readonly writer?: ScriptWriter
+  readonly caller?: SlicedCaller
 }
 
-/**
- * The `Requester` on whose behalf a script in time slices writes. It lets the script wait for the
- * disk only once, at its end, instead of after each write.
- */
-export class ScriptWriter implements Requester {
-  readonly syncsLater = true
-  hasWritten = false
-  /**
-   * The estimated Lua memory, in bytes, that is taken by large replies to the script's writes, such
-   * as popped items. This memory is charged to the script's client instead of being shared with
-   * other scripts. Otherwise their memory use could abort this script after a pop, and the popped
-   * items would be lost.
-   */
-  ownBytes = 0
-  readonly #session: Session
-
-  constructor(session: Session) {
-    this.#session = session
-  }
-
-  get gone(): boolean {
-    return this.#session.gone
-  }
-
-  hasGivenUp(): boolean {
-    return this.#session.hasGivenUp()
-  }
-
-  /** Takes the reply to a write. A write with locks has no operation that `adopt` could see. */
-  replied(reply: Buffer): void {
-    this.hasWritten ||= errorOf(reply) === null
-    if (reply.length > SMALL_RESULT_BYTES) this.ownBytes += reply.length * MEMORY_PER_REPLY_BYTE
-  }
-
-  adopt(operation: Operation): void {
-    this.hasWritten = true
-    operation.requester = this
-  }
+/** A script in time slices, see `sliced-calls.ts`. */
+export interface SlicedCaller {
+  readonly session: Session
+  readonly readOnly: boolean
+  /** Executes a command on keys, which has passed the checks, as a request of its own. */
+  send(command: ResolvedCommand, args: Arguments, reply: CommandReply, done: (reply: Buffer) => void): void
 }
 
 /** The size of the length that precedes each argument in Lua's memory. */
 const LENGTH_BYTES = 4
-/**
- * The length of `*1\r\n`. A script's command may run as a transaction of one command, and this
- * array header is then stripped from the reply.
- */
-const ARRAY_HEADER_BYTES = 4
-const STAR = 0x2a
 /**
  * The commands that scripts may not call because they change the session. In Jackdaw they would
  * affect the calling client's session, whereas in Redis they affect only the script.
@@ -193,23 +147,10 @@ export class RedisCalls {
       this.#commandAtOnce(context, argumentsOf(memory, start, end, this.#args), protocol)
   }
 
-  /** Returns the client of a script in time slices. Each of its commands is a separate request. */
-  inSlices(session: Session, readOnly: boolean, writer: ScriptWriter): ScriptClient {
-    const context: Context = { session, readOnly, atomic: null, writer }
-    return {
-      call: (request, protocol) => {
-        let result: Buffer | null = null
-        let done = (reply: Buffer): void => {
-          result = reply
-        }
-        const args = argumentsOf(request, 0, request.length, new Arguments())
-        this.#command(context, args, new CommandReply(protocol), (reply) => done(reply))
-        return result ?? new Promise((resolve) => (done = resolve))
-      },
-      countKeys: () => new Promise((resolve) => session.cache.size((_, keys) => resolve(keys ?? 0))),
-      gone: () => session.hasGivenUp(),
-      ownBytes: () => writer.ownBytes,
-    }
+  /** Executes a command of a script in time slices. `done` gets its reply, now or later. */
+  separately(caller: SlicedCaller, args: Arguments, protocol: Protocol, done: (reply: Buffer) => void): void {
+    const { session, readOnly } = caller
+    this.#command({ session, readOnly, atomic: null, caller }, args, new CommandReply(protocol), done)
   }
 
   #atomicOf(session: Session, input: ScriptInput, unit: Omit<ScriptUnit, 'time'>, times: Buffer[]): Atomic {
@@ -316,12 +257,12 @@ export class RedisCalls {
 
   /** Executes any other command. `done` gets its reply, during this call or later. */
   #command(
-    { session, readOnly, atomic, writer: scriptWriter }: Context,
+    { session, readOnly, atomic, caller }: Context,
     args: Arguments,
     reply: CommandReply,
     done: (reply: Buffer) => void,
   ): void {
-    const { engine, logger, table } = this.#options
+    const { logger, table } = this.#options
     const { cache } = session
     const { writer } = reply
     const replied = (bytes: Buffer): void => {
@@ -351,39 +292,7 @@ export class RedisCalls {
           writer.integer(0)
           finish()
         } else if (runDirect(command, { ...call, mustNotWait: atomic !== null, isOfScript: true }, finish)) finish()
-      } else {
-        new TransactionExecutor({
-          queue: [{ command, args }],
-          watches: [],
-          session,
-          reply: writer,
-          clock: session.clock,
-          severalSlots: true,
-          isExec: false,
-          adapt: (operation) => {
-            adaptTo(session, operation, command.writes, cache)
-            // Never read from a replica, because the script could write stale data back.
-            operation.maxStaleMs = 0
-            if (!command.writes) return
-            scriptWriter?.adopt(operation)
-            operation.maxResultBytes = engine.maxReplyBytes
-          },
-          gone: () => false,
-          maxReplyBytes: engine.maxReplyBytes,
-          atomic: this.#options.atomic,
-          count: () => {},
-          runDirect: () => {},
-          done: () => {
-            const bytes = reply.toBuffer()
-            if (command.writes) scriptWriter?.replied(bytes)
-            // Release the client memory that was reserved for this reply, so that the script's next
-            // command can reserve memory for its own reply. Keep only a limited amount for the
-            // earlier replies that the script still holds in Lua.
-            session.room?.release(Math.min(scriptWriter?.ownBytes ?? 0, MIN_MEMORY_BYTES))
-            replied(bytes[0] === STAR ? bytes.subarray(ARRAY_HEADER_BYTES) : bytes)
-          },
-        }).run()
-      }
+      } else (caller as SlicedCaller).send(command, args, reply, replied)
     } catch (error) {
       writeCacheError(writer, error, logger)
       finish()
@@ -402,7 +311,7 @@ function leaveLocks({ keyless }: Atomic): void {
  * Decodes the arguments of `redis.call` from Lua's memory. Their encoding is documented at
  * `ScriptHost.call`.
  */
-function argumentsOf(memory: Buffer, start: number, end: number, args: Arguments): Arguments {
+export function argumentsOf(memory: Buffer, start: number, end: number, args: Arguments): Arguments {
   args.reset(memory)
   for (let at = start; at < end; ) {
     const from = at + LENGTH_BYTES
