@@ -248,7 +248,7 @@ for (const returns of [true, false])
     await subscriber('SUBSCRIBE news')
     const { clock } = scene.run
     const beganMs = clock.now()
-    scene.closeServer('jackdaw-0')
+    void scene.closeServer('jackdaw-0')
     await scene.advance(20)
     const replies = Promise.all([publisher('PUBLISH news hello'), counter('PUBSUB NUMSUB news')])
     assert.is(await moved('SET other requests'), '+OK')
@@ -268,7 +268,7 @@ for (const keys of [['job'], ['job', 'queue']])
       await scene.connect('jackdaw-2'),
     ]
     await subscriber('SUBSCRIBE news')
-    scene.closeServer('jackdaw-0')
+    void scene.closeServer('jackdaw-0')
     await scene.advance(20)
     for (const message of ['one', 'two'])
       assert.is(await publisher('EVAL', ANNOUNCE, `${keys.length}`, ...keys, message), ':0')
@@ -289,7 +289,7 @@ test('messages of scripts do not wait for a subscriber beyond their limit', asyn
   ]
   for (const subscriber of [leaving, staying]) await subscriber('SUBSCRIBE news')
   const untilMs = scene.run.clock.now() + HOLD_MS
-  scene.closeServer('jackdaw-0')
+  void scene.closeServer('jackdaw-0')
   await scene.advance(20)
   const flood = `redis.call('PUBLISH', 'news', 'one')
     for _ = 1, 16 do redis.call('PUBLISH', 'other', string.rep('x', ${MAX_QUEUED_BYTES / 16})) end`

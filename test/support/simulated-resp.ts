@@ -80,8 +80,8 @@ export class SimulatedResp {
   }
 
   /** Closes the RESP server of a member, as its stop does. */
-  closeServer(name: string): void {
-    void (this.#members.get(this.run.instance(name)) as Member).server.close(10_000)
+  closeServer(name: string): Promise<void> {
+    return (this.#members.get(this.run.instance(name)) as Member).server.close(10_000)
   }
 
   /** Advances time, and lets the servers of new members listen. */

@@ -306,6 +306,8 @@ export class Session implements Requester, ErrorCounter {
   lastActiveMs: number
   /** True once the client has closed its side of the connection, or the connection is destroyed. */
   gone = false
+  /** True while the current command must run to its end, even if the client leaves. */
+  mustFinish = false
   name = ''
   libName = ''
   libVersion = ''
@@ -523,7 +525,7 @@ export class Session implements Requester, ErrorCounter {
   }
 
   hasGivenUp(): boolean {
-    return this.control.hasGivenUp?.() ?? this.gone
+    return !this.mustFinish && (this.control.hasGivenUp?.() ?? this.gone)
   }
 
   /**

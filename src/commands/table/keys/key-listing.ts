@@ -138,7 +138,7 @@ export function listKeys(
   }
 
   function next(): void {
-    if (session.control.ended) {
+    if (session.control.ended && !session.mustFinish) {
       scan.close()
       return
     }
