@@ -496,7 +496,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   },
   maxKeyBytes: {
     type: { kind: 'integer', unit: 'bytes', min: 1, max: 65_535 },
-    fallback: 1024,
+    fallback: 8 * KIB,
     doc: 'Maximum length of a key.',
     higher: 'longer keys are accepted; request lines may also be longer',
     lower: 'long keys are rejected',

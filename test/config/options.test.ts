@@ -86,7 +86,7 @@ test('all options have defaults', () => {
     maxAbsenceMs: 600_000,
     maxMemoryBytes: GIB,
     evictionPolicy: 'allkeys-lhd',
-    maxKeyBytes: 1024,
+    maxKeyBytes: 8192,
     maxValueBytes: 16 * MIB,
     maxBodyBytes: 22 * MIB,
     maxInputBytes: 64 * MIB,

@@ -19,6 +19,8 @@ import { TrackedClient, type TrackedSession, type TrackingOptions } from './trac
  * Default limit for the number of tracked keys. Each tracked key takes about 300 bytes of the heap.
  */
 const MAX_KEYS = 100_000
+/** If the tracked keys are longer than this on average, fewer of them are tracked. */
+const BYTES_PER_KEY = 1024
 
 /**
  * The number of counters, 4 bytes each, in the hash filter that tells quickly whether a key may be
@@ -59,6 +61,8 @@ export class KeyTracking implements ChangeListener {
    * disconnected. The keys are in the order of their first read.
    */
   readonly #readers = new Map<string, Set<number>>()
+  /** The total length of the tracked keys. */
+  #keyBytes = 0
   /**
    * A counting filter: the number of tracked keys for each hash value. A count of 0 shows that a
    * changed key is not tracked, which is the common case. This check is several times cheaper than
@@ -175,6 +179,7 @@ export class KeyTracking implements ChangeListener {
       return
     }
     this.#readers.set(key, new Set([client.session.id]))
+    this.#keyBytes += key.length
     ;(this.#filter[bucketOf(key)] as number)++
     this.#forgetOldest()
   }
@@ -221,6 +226,7 @@ export class KeyTracking implements ChangeListener {
     const readers = this.#readers.get(key)
     if (readers === undefined) return
     this.#readers.delete(key)
+    this.#keyBytes -= key.length
     ;(this.#filter[bucketOf(key)] as number)--
     for (const id of readers) {
       const client = this.#clients.get(id)
@@ -241,12 +247,13 @@ export class KeyTracking implements ChangeListener {
 
   #forgetAll(): void {
     this.#readers.clear()
+    this.#keyBytes = 0
     this.#filter.fill(0)
   }
 
   #forgetOldest(): void {
     for (const key of this.#readers.keys()) {
-      if (this.#readers.size <= this.#maxKeys) return
+      if (this.#readers.size <= this.#maxKeys && this.#keyBytes <= this.#maxKeys * BYTES_PER_KEY) return
       this.#invalidate(key, '')
     }
   }

@@ -100,6 +100,20 @@ test('an invalidated prefix drops its keys, and everything in broadcast mode', (
   assert.is(scene.tracking.keys, 1)
 })
 
+test('long keys are forgotten before the table has its full number of keys', () => {
+  const scene = new Scene()
+  const session = scene.session(1)
+  scene.tracking.turnOn(session, DEFAULT, [], () => {})
+  scene.tracking.maxKeys = 16
+  const keys = ['a', 'b', 'c', 'd'].map((letter) => letter.repeat(8192))
+  session.tracking?.begin()
+  for (const key of keys) session.tracking?.remember(key)
+  assert.equal(scene.turn(), [`1: *1 ${keys[0]}`, `1: *1 ${keys[1]}`])
+  scene.tracking.reset()
+  for (const key of keys.slice(0, 2)) session.tracking?.remember(key)
+  assert.is(scene.tracking.keys, 2)
+})
+
 test('after a reset, all clients drop everything, and again what they were reading', () => {
   const scene = new Scene()
   const session = scene.session(1)

@@ -25,6 +25,9 @@ const CLOSE = Buffer.from('}')
 const RECORD = { key: 'abc-1', value: { n: 1 } }
 const BASE64_RECORD = { value: 'dGhyZWU=' }
 
+/** A longer `Location` is left out, because nginx accepts only 4 KiB of response headers. */
+const MAX_LOCATION_BYTES = 3500
+
 export function keysRoutes(parts: RouteParts): Route[] {
   const { limits } = parts.cache
   const key = keyParameter(limits.maxKeyBytes)
@@ -64,7 +67,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
           status: 201,
           description: 'The key and the value.',
           contents: recordContents,
-          headers: { Location: 'The relative URL of the key.' },
+          headers: { Location: 'The relative URL of the key, unless it is very long.' },
         },
       ],
       errors: writeErrors,
@@ -180,10 +183,8 @@ function create(limits: Limits, schema: ObjectSchema, exchange: Exchange, body: 
   const { value, kind } = readValue(properties.get('value') as JsonScanner, body, limits.maxValueBytes, key)
   store(exchange, key, value, kind, () => {
     const { database } = exchange.cache
-    exchange.header(
-      'location',
-      `keys/${encodeURIComponent(key.toString())}${database === 0 ? '' : `?database=${database}`}`,
-    )
+    const location = `keys/${encodeURIComponent(key.toString())}${database === 0 ? '' : `?database=${database}`}`
+    if (location.length <= MAX_LOCATION_BYTES) exchange.header('location', location)
     exchange.send(201, JSON_TYPE, recordOf(key, entryOf(value, kind)))
   })
 }

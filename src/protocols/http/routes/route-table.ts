@@ -72,7 +72,7 @@ export class RouteTable {
  * their handlers must not be called.
  */
 export function routeTable(commandRoutes: readonly Route[]): readonly RoutePath[] {
-  const cache = { limits: { maxKeyBytes: 1024, maxValueBytes: 2 ** 20 } }
+  const cache = { limits: { maxKeyBytes: 8192, maxValueBytes: 2 ** 20 } }
   return new RouteTable({ cache, commandRoutes } as RouteParts, '').paths
 }
 
