@@ -19,7 +19,8 @@ import { until } from '../support/until.ts'
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const VERSIONS = ['20', '22', '24', packageJson.devDependencies.node]
 const NPM_12 = 'npm@12.2.3'
-const PNPM = 'pnpm@12.31.0'
+const PNPM_VERSION = '12.31.0'
+const PNPM = `pnpm@${PNPM_VERSION}`
 const MAX_PACKAGE_KB = 25_000
 const NOBODY = 65_534
 const USER = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : {}
@@ -146,7 +147,12 @@ const checks: Record<string, () => Promise<void>> = {
   },
   'the tarball downloads Node.js and runs in a new pnpm project': async () => {
     const folder = modern.run(home, 'mktemp -d -p "$PWD"')
-    modern.run(folder, `pnpm init && pnpm add --save-dev ${tarball}`)
+    modern.run(folder, 'pnpm init')
+    // The new project names the latest pnpm, which would replace the version under test.
+    const manifest = join(folder, 'package.json')
+    const text = readFileSync(manifest, 'utf8')
+    writeFileSync(manifest, text.replaceAll(JSON.parse(text).devEngines.packageManager.version, PNPM_VERSION))
+    modern.run(folder, `pnpm add --save-dev ${tarball}`)
     const output = modern.run(folder, 'pnpm exec jackdaw --version 2>&1', { XDG_CACHE_HOME: join(home, 'for-pnpm') })
     assert.match(output, /^jackdaw: downloading Node.js /m)
     await useCluster(modern, folder, 'node_modules/.bin/jackdaw')
