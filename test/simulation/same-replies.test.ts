@@ -131,11 +131,32 @@ test('XREAD reads streams of several members without locks, and a missing group 
   assert.is(transactions(), before)
 })
 
-test('BLMPOP tries the lists of several members one by one', async () => {
+test('BLMPOP tries its first list alone, and then all lists together', async () => {
   await say(`RPUSH ${further} a b c`)
   const before = transactions()
   assert.is(await say(`BLMPOP 0 2 ${far} ${further} LEFT COUNT 2`), `*2 $${further.length} ${further} *2 $1 a $1 b`)
   assert.is(transactions() - before, 2)
+})
+
+test('BLPOP takes an item of its second list only while the first is empty', async () => {
+  const push = await scene.connect('jackdaw-1')
+  const { network } = scene.run
+  const { options } = network
+  network.options = { ...options, minDelayMs: 5, maxDelayMs: 5 }
+  const popped = new Set()
+  for (let delayMs = 0; delayMs < 12; delayMs++) {
+    await say(`DEL ${far} ${further}`)
+    await say(`RPUSH ${further} other`)
+    const pop = say(`BLPOP ${far} ${further} 0`)
+    await scene.during(new Promise<void>((resolve) => scene.run.clock.after(delayMs, resolve)))
+    // After its push, the first list has an item. If the second still has one, the pop comes later.
+    await push(`RPUSH ${far} first`)
+    const left = await push(`LLEN ${further}`)
+    const reply = await pop
+    if (left === ':1') popped.add(reply.split(' ').at(-1))
+  }
+  network.options = options
+  assert.equal([...popped], ['first'])
 })
 
 test.run()

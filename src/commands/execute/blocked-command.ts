@@ -21,11 +21,6 @@ const NULL_REPLIES = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((reply) => Buffer.from(
  * client gets the error instead.
  */
 const RETRY_MS = 100
-/**
- * A blocking command with keys in several slots, such as BLPOP, is split into one request for each
- * key, up to this many keys. With more keys, a single transaction needs fewer round trips.
- */
-const MAX_PARTS = 64
 const WRONG_TYPE = Buffer.from('-WRONGTYPE')
 
 export interface BlockedCommandContext {
@@ -39,6 +34,9 @@ export interface BlockedCommandContext {
  * because its connection is closing.
  */
 export type WaitEnd = 'timeout' | 'error' | 'closed'
+
+/** The calls of an attempt. `next` takes whether the last one has met a key of another type. */
+type Parts = Generator<AtomicCall, void, boolean>
 
 export class BlockedCommand {
   readonly #protocol: 2 | 3
@@ -73,7 +71,7 @@ export class BlockedCommand {
         isFirst = false
         const tracking = command.writes ? session.tracking : null
         for (const key of keys) tracking?.writes(key.toString('latin1'))
-        let parts: AtomicCall[] = []
+        let parts: Parts | null = null
         const finish: AtomicDone = (...result) => {
           this.#timer?.cancel()
           resolve('done')
@@ -82,9 +80,9 @@ export class BlockedCommand {
         // If this attempt of the blocked command throws, reject the attempt's promise. Otherwise
         // the other clients that are blocked on the same keys would wait forever behind this one.
         const boundary = new ErrorBoundary(reject)
-        const tryNext = (found: Attempt): void => {
+        const tryNext = (found: Attempt, hadWrongType: boolean = false): void => {
           session.room?.release()
-          const part = parts.shift()
+          const part = parts?.next(hadWrongType).value ?? undefined
           if (part === undefined || session.gone) {
             tracking?.blocks()
             resolve(part === undefined ? found : 'unfit')
@@ -94,7 +92,7 @@ export class BlockedCommand {
             const [error, replies] = result
             const reply = replies?.[0] ?? NO_BYTES
             if (NULL_REPLIES.some((one) => one.equals(reply))) tryNext(found)
-            else if (wasBlocked && waitsForType && isWrongType(reply)) tryNext('unfit')
+            else if (wasBlocked && waitsForType && isWrongType(reply)) tryNext('unfit', true)
             else if (wasBlocked && error?.code === 'TRY_AGAIN') {
               tracking?.blocks()
               session.clock.after(RETRY_MS, () => resolve(this.#ended ? 'unfit' : attempt()))
@@ -171,30 +169,32 @@ function pin(call: AtomicCall): Promise<AtomicCall | CacheError> {
 }
 
 /**
- * Splits a command such as `BLPOP a b 0` into `BLPOP a 0` and `BLPOP b 0` if its keys are in
- * several slots. Each part can run at the primary of its key, whereas the whole command would have
- * to lock the slots of all its keys.
+ * Yields the calls to try in turn. If the keys of `BLPOP a b 0` are in several slots, `BLPOP a 0`
+ * comes first, because it needs no locks. An item of `b` may be taken only while `a` is empty, so
+ * the whole command follows. Only if a key has got another type, the keys are tried one by one.
  */
-function partsOf(call: AtomicCall, keys: readonly Buffer[]): AtomicCall[] {
+function* partsOf(call: AtomicCall, keys: readonly Buffer[]): Parts {
   const [{ command, args, database }] = call.commands as [AtomicCall['commands'][0]]
   const {
     keys: [, last],
     keyCountAt,
   } = command.row
   const takesFirstFound = last === KEYS_BEFORE_LAST[1] || keyCountAt !== undefined
-  if (!takesFirstFound || call.session.cache.cluster.alone || keys.length > MAX_PARTS) return [call]
-  if (slotOfCommand({ command, args, database }) !== null) return [call]
+  const isSpread = !call.session.cache.cluster.alone && slotOfCommand({ command, args, database }) === null
+  // Leave a malformed number of keys, such as `02`, to the command, which refuses it.
+  if (!takesFirstFound || !isSpread || (keyCountAt !== undefined && args.text(keyCountAt) !== String(keys.length))) {
+    yield call
+    return
+  }
   const first = keyAfter(command.row, args, 0)
   const words = args.words()
-  if (keyCountAt !== undefined) {
-    // Leave a malformed number of keys, such as `02`, to the command, which refuses it.
-    if (args.text(keyCountAt) !== String(keys.length)) return [call]
-    words[keyCountAt] = Buffer.from('1')
-  }
-  return keys.map((key) => ({
+  if (keyCountAt !== undefined) words[keyCountAt] = Buffer.from('1')
+  const callFor = (key: Buffer): AtomicCall => ({
     ...call,
     commands: [{ command, args: argumentsOf(words.toSpliced(first, keys.length, key)), database }],
-  }))
+  })
+  yield callFor(keys[0] as Buffer)
+  if (yield call) for (const key of keys.slice(1)) yield callFor(key)
 }
 
 function isWrongType(reply: Buffer): boolean {

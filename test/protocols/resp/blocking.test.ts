@@ -51,7 +51,7 @@ test('commands behind a blocked one are no late writes, however long it has wait
   await worker.expect('$1\r\na\r\n$1\r\na\r\n:1\r\n')
 })
 
-test('in a cluster, BLPOP tries keys of several slots one by one, and those of one slot together', async () => {
+test('in a cluster, BLPOP tries its first key alone if the others are in further slots', async () => {
   const { cache } = localCache()
   const asked: string[] = []
   const atomically = cache.atomically.bind(cache)
@@ -65,7 +65,7 @@ test('in a cluster, BLPOP tries keys of several slots one by one, and those of o
   const client = await server.client()
   await client.ask('RPUSH b 1\nRPUSH c 2\nBLPOP a b c 0', ':1\r\n:1\r\n*2\r\n$1\r\nb\r\n$1\r\n1\r\n')
   await client.ask('BLPOP {c}a c 0', '*2\r\n$1\r\nc\r\n$1\r\n2\r\n')
-  assert.equal(asked, ['a', 'b', '{c}a+c'])
+  assert.equal(asked, ['a', 'a+b+c', '{c}a+c'])
   const worker = await waiting(server, 'BLPOP a b 0')
   await client.ask('SET a text\nRPUSH b 3', '+OK\r\n:1\r\n')
   await worker.expect('*2\r\n$1\r\nb\r\n$1\r\n3\r\n')
