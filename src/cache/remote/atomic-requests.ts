@@ -44,6 +44,8 @@ interface FunctionCall {
   readonly body: Buffer
   readonly origin: string
   readonly keyUse?: AtomicRequest['keyUse']
+  /** See `HybridClock.sentMs`. 0 if unknown. */
+  readonly sentMs?: number
 }
 
 const KEY_USES = [undefined, 'named', 'repeatable'] as const
@@ -52,18 +54,20 @@ const KEY_USES = [undefined, 'named', 'repeatable'] as const
  * A call of kind `CallKind.FUNCTION`:
  *
  *     u16 slot | u32 ms to wait | u48 count of the response window | u8 ack | u8 stores
- *     | u32 n | n x (u32 length | key) | u32 length | body | text origin | [u8 use of keys]
+ *     | u32 n | n x (u32 length | key) | u32 length | body | text origin
+ *     | [u8 use of keys | [u48 time of sending]]
  *
  * `stores` is 1 if the request may need memory, 2 if it is known to only read, and otherwise 0. The
  * use of keys is 1 for `named`, and 2 for `repeatable`.
  */
 export function encodeFunction(call: FunctionCall): Buffer {
-  const { slot, timeoutMs, heardBytes, ack, stores, isReadOnly, keys, body, origin, keyUse } = call
+  const { slot, timeoutMs, heardBytes, ack, stores, isReadOnly, keys, body, origin, keyUse, sentMs } = call
   const writer = new ByteWriter(256).u16(slot).u32(timeoutMs).u48(heardBytes).u8(ack)
   writer.u8(stores ? 1 : isReadOnly ? 2 : 0).u32(keys.length)
   for (const key of keys) writer.block(key)
   writer.block(body).text(origin)
-  return (keyUse === undefined ? writer : writer.u8(KEY_USES.indexOf(keyUse))).view()
+  if (keyUse !== undefined || sentMs) writer.u8(KEY_USES.indexOf(keyUse))
+  return (sentMs ? writer.u48(sentMs) : writer).view()
 }
 
 /** Decodes a call from a copy of `bytes`. Throws a `MalformedError`. */
@@ -83,6 +87,7 @@ export function decodeFunction(bytes: Buffer): FunctionCall {
     body: reader.block(),
     origin: reader.text(),
     ...(reader.remaining > 0 && { keyUse: KEY_USES[reader.u8()] }),
+    ...(reader.remaining > 0 && { sentMs: reader.u48() }),
   }
   return stores === 2 ? { ...call, isReadOnly: true } : call
 }
@@ -124,7 +129,7 @@ export class AtomicRequests {
       if (respond === null) return
       const call = decodeFunction(body)
       const send = call.isReadOnly ? respond : context.ownership.replyGate.holding(respond)
-      router.serve(this.peerRequest(from.name, call, new Timing(clock).start(), send), call.timeoutMs)
+      router.serve(this.peerRequest(from.name, call, new Timing(clock).start(), send), call.timeoutMs, call.sentMs ?? 0)
     })
   }
 
@@ -155,7 +160,7 @@ export class AtomicRequests {
         keyUse === 'repeatable'
           ? (confirmMs) => this.#executeBesideLocks(request, slot, ack, confirmMs, timing, done)
           : undefined,
-      encode: (timeoutMs, _sentMs, heardBytes) =>
+      encode: (timeoutMs, sentMs, heardBytes) =>
         encodeFunction({
           slot,
           timeoutMs,
@@ -167,6 +172,7 @@ export class AtomicRequests {
           body: request.encode(),
           origin,
           keyUse,
+          sentMs,
         }),
       onResponse: (reader) => {
         onResult(reader.block())

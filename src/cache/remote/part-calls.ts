@@ -57,6 +57,8 @@ export interface PartsCall {
   readonly record?: Buffer | undefined
   /** For a new lock. If a value has the size of its guard, the primary executes nothing. */
   readonly guards?: readonly Guard[] | undefined
+  /** For a new lock with parts that write. See `HybridClock.sentMs`. */
+  readonly sentMs?: number | undefined
 }
 
 export interface PartResults {
@@ -85,6 +87,7 @@ const WRITES = 1
 const KEEPS_LOCK = 2
 const HAS_RECORD = 4
 const HAS_GUARDS = 8
+const HAS_TIME = 16
 const NO_TOUCH = 1
 const REFUSES_VALUES = 2
 const REPEAT = 4
@@ -98,12 +101,12 @@ const HEAD_BYTES = 96
 const PART_HEAD_BYTES = 8
 
 const request: Codec<PartsCall> = {
-  encode: ({ id, slots, keyHashes, waitMs, writes, keepsLock, ack, heardBytes, parts, record, guards }) => {
+  encode: ({ id, slots, keyHashes, waitMs, writes, keepsLock, ack, heardBytes, parts, record, guards, sentMs }) => {
     const bytes = parts.reduce(
       (sum, { body }) => sum + PART_HEAD_BYTES + body.length,
       HEAD_BYTES + 2 * slots.length + 4 * keyHashes.length + (record?.length ?? 0),
     )
-    const appended = (record ? HAS_RECORD : 0) | (guards ? HAS_GUARDS : 0)
+    const appended = (record ? HAS_RECORD : 0) | (guards ? HAS_GUARDS : 0) | (sentMs ? HAS_TIME : 0)
     const writer = new ByteWriter(bytes).text(id).u8((writes ? WRITES : 0) | (keepsLock ? KEEPS_LOCK : 0) | appended)
     writeSlots(writer.u8(ack).u32(waitMs).u48(heardBytes), slots)
     writer.u32(keyHashes.length)
@@ -117,6 +120,7 @@ const request: Codec<PartsCall> = {
     if (record) writer.block(record)
     if (guards) writer.u32(guards.length)
     for (const [key, bytes] of guards ?? []) writer.block(key).u32(bytes)
+    if (sentMs) writer.u48(sentMs)
     return writer.view()
   },
   decode: (bytes) => {
@@ -143,6 +147,7 @@ const request: Codec<PartsCall> = {
     const call: PartsCall = { id, slots, keyHashes, waitMs, writes, keepsLock, ack: ack as AckMode, heardBytes, parts }
     if ((flags & HAS_RECORD) !== 0) Object.assign(call, { record: reader.block() })
     if ((flags & HAS_GUARDS) !== 0) Object.assign(call, { guards: readGuards(reader) })
+    if ((flags & HAS_TIME) !== 0) Object.assign(call, { sentMs: reader.u48() })
     return call
   },
 }

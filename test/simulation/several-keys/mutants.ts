@@ -1,6 +1,6 @@
 /**
  * One mutant for each rule that keeps the promise for several keys. The checker finds most. The
- * last three need a fault at one exact step, which a test arranges.
+ * others need a blocking command, or a fault at one exact step, which a test arranges.
  */
 import type { Mutant } from '../chaos/rewrites.ts'
 
@@ -20,6 +20,18 @@ export const SEVERAL_KEYS_MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 1,
     severalKeys: { fault: 'none', kinds: 'exec-xadd,xread' },
+  },
+  'later-list-popped-alone': {
+    consequence: 'BLPOP takes an item of its second list although the first has one',
+    rewrites: [
+      {
+        file: 'commands/execute/blocked-command.ts',
+        find: 'if (yield call) for',
+        replace: 'for',
+      },
+    ],
+    file: 'same-replies.test.ts',
+    test: 'only while the first is empty',
   },
   'pairs-set-by-slot': {
     consequence: 'concurrent POST /set leave keys mixed',
@@ -66,6 +78,12 @@ export const SEVERAL_KEYS_MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [{ file: RECOVERY, find: 'executedIn(marks, shareName(primary, id))', replace: '0' }],
     seed: 1,
     severalKeys: { fault: 'kill', kinds: 'exec-write,get' },
+  },
+  'late-write-executed': {
+    consequence: 'a forwarded write whose client has given up replaces a newer one',
+    rewrites: [{ file: 'cache/remote/late-writes.ts', find: 'ageMs < HALF_CLOSE_MS', replace: 'true' }],
+    file: 'late-writes.test.ts',
+    test: 'MSET is dropped',
   },
   'recovery-blocks-nothing': {
     consequence: 'a late completion replaces a newer write',

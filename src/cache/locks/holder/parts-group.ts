@@ -76,7 +76,7 @@ export class PartsGroup extends GroupRun<PartsShare> implements Writer<PartsShar
     const isNeeded = share.parts.every(({ job }) => !job.isAnswered)
     const isMixed = this.group.mixture === 'mixed'
     if (isNeeded && this.writes && !isMixed && Commit.mayWriteWithLock(this.holder, share, this.ack)) {
-      this.#withLock = { fields, locked }
+      this.#withLock = { fields: { ...fields, sentMs: this.uses.context.hybrid.sentMs() }, locked }
       this.#commit(share)
       return
     }

@@ -32,7 +32,7 @@ export interface PartRunnerContext {
   readonly locks: LockTable
   readonly writes: LockedWrites
   readonly records: CommitRecords
-  readonly router: Pick<RequestRouter, 'responseWindow'>
+  readonly router: Pick<RequestRouter, 'responseWindow' | 'lateWrites'>
   readonly gate: WriteGate
   readonly messages: MessageWait
   readonly atomicRequests: Pick<AtomicRequests, 'handler'>
@@ -92,11 +92,12 @@ export class PartRunner {
 
   #lock(from: string, call: PartsCall, respond: Respond): void {
     const { ownership } = this.#context
-    const { atomicRequests, locks, gate } = this.#uses
-    const { id, slots, waitMs, writes, keyHashes, guards = [] } = call
+    const { atomicRequests, locks, gate, router } = this.#uses
+    const { id, slots, waitMs, writes, keyHashes, guards = [], sentMs = 0 } = call
+    const isOld = ownership.wasPaused || router.lateWrites.areOvertaken(sentMs, slots)
     // After a pause of this process the call may be old, and its caller may have given up. The
     // handler is missing only while the member starts.
-    if (ownership.wasPaused || (atomicRequests.handler === null && call.parts.some((part) => !part.isOperations))) {
+    if (isOld || (atomicRequests.handler === null && call.parts.some((part) => !part.isOperations))) {
       respond(REFUSED)
       return
     }
