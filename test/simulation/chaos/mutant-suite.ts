@@ -7,6 +7,7 @@ import { type SpawnSyncReturns, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { suite, type Test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { rounds } from '../../support/rounds.ts'
 import { MUTANTS } from './mutants.ts'
 import type { Outcome } from './verdict.ts'
 
@@ -15,6 +16,9 @@ const PARTS = 3
 
 /** Any change of timing changes what a seed of `--several-keys` does, so later seeds may help. */
 const SPARE_SEEDS = 30
+
+/** A mutant's test runs without the rest of its file. The control shows that it passes that way. */
+const HAS_CONTROL = rounds(0, 1) > 0
 
 const SEEDS = fileURLToPath(new URL('./seeds.ts', import.meta.url))
 const MUTATED_TEST = fileURLToPath(new URL('./mutated-test.ts', import.meta.url))
@@ -48,6 +52,9 @@ export function mutantSuite(part: 1 | 2 | typeof PARTS): Test {
         const { stdout, stderr } = run(MUTATED_TEST, name)
         const isFound = stdout.split('\n').some((line) => line.includes('FAIL') && line.includes(mutant.test))
         assert.ok(isFound, `${name} survives "${mutant.test}" ${stderr}`)
+        if (!HAS_CONTROL) return
+        const control = run(MUTATED_TEST, name, '--control')
+        assert.is(control.status, 0, control.stdout + control.stderr)
       })
     }
   }
