@@ -4,7 +4,9 @@
  */
 import { Op, type Outcome } from './operation.ts'
 
-export type CacheStats = Readonly<Omit<Counters, 'count' | 'countRead'> & { nearLimitWritesTotal: number }>
+export type CacheStats = Readonly<
+  Omit<Counters, 'count' | 'countRead' | 'addOperations'> & { nearLimitWritesTotal: number }
+>
 
 export class Counters {
   /**
@@ -54,6 +56,15 @@ export class Counters {
     if (code === Op.Delete) this.deletesTotal++
     else if (code === Op.Lease || code === Op.Require || code === Op.Describe) this.otherOperationsTotal++
     else this.setsTotal++
+  }
+
+  /** Adds what `count` and `countRead` have counted in `other`. */
+  addOperations(other: Counters): void {
+    this.getsTotal += other.getsTotal
+    this.hitsTotal += other.hitsTotal
+    this.setsTotal += other.setsTotal
+    this.deletesTotal += other.deletesTotal
+    this.otherOperationsTotal += other.otherOperationsTotal
   }
 
   /** Counts an operation that has ended, if it is a read. A read that failed has no outcome. */

@@ -167,7 +167,7 @@ export class Database implements Cache {
       {
         ...request,
         keys: request.keys.map((key) => storedKey(this.database, key)).concat(request.storedKeys ?? []),
-        run: (execute) => request.run(this.#executeStored(execute)),
+        run: (execute, attempt) => request.run(this.#executeStored(execute), attempt),
       },
       unit,
     )
@@ -178,9 +178,9 @@ export class Database implements Cache {
   }
 
   handleAtomic(handler: AtomicHandler): void {
-    this.#cache.handleAtomic((request, keys, execute, index) => {
+    this.#cache.handleAtomic((request, keys, execute, index, attempt) => {
       const database = this.select(index) as Database
-      return handler(request, keys.map(clientKey), database.#executeStored(execute), index)
+      return handler(request, keys.map(clientKey), database.#executeStored(execute), index, attempt)
     })
   }
 

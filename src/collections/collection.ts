@@ -100,6 +100,17 @@ export class NoSpaceError extends Error {
   }
 }
 
+/** Whether commands may change this value itself, instead of a copy. */
+export function changesInPlace({
+  value,
+  valueStart,
+}: {
+  readonly value: Buffer
+  readonly valueStart: number
+}): boolean {
+  return ((value[valueStart] as number) & DIRECTORY_BIT) !== 0
+}
+
 export class Collection extends Leaves {
   /** Whether the store has the memory for a value to grow by `moreBytes`, to a total of `bytes`. */
   mayGrow: (moreBytes: number, bytes: number) => boolean = () => true

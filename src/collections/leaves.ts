@@ -16,8 +16,8 @@
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../lib/bytes.ts'
 import { budget, Cost } from '../model/command-budget.ts'
+import type { UndoLog } from '../model/undo-log.ts'
 import { int32At, putUint32 } from './item-encoding.ts'
-import type { UndoLog } from './undo-log.ts'
 
 /**
  * A leaf (a block of items of a large collection) is split when it would exceed this size. Larger

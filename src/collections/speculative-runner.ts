@@ -8,13 +8,13 @@ import { budget } from '../model/command-budget.ts'
 import { Entry } from '../model/entry.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import type { EventCode } from '../model/key-event.ts'
+import { UndoLog } from '../model/undo-log.ts'
 import { MAX_COLLECTION_BYTES } from './collection.ts'
 import { HashCommand } from './hashes.ts'
 import { stringEnd } from './item-encoding.ts'
 import { CommandRunner, writesCollection } from './runner.ts'
 import { SetCommand } from './sets.ts'
 import { SortedSetCommand } from './sorted-sets.ts'
-import { UndoLog } from './undo-log.ts'
 
 /** The outcome of one speculatively executed command. The fields are those of `Call`. */
 export interface SpeculatedCommand {
@@ -47,7 +47,7 @@ export class SpeculativeRunner extends CommandRunner {
     commands: readonly Buffer[],
     { isFull, maxResultBytes }: { readonly isFull: boolean; readonly maxResultBytes: number },
   ): SpeculatedCommand[] {
-    const undoLog = new UndoLog(found.value, found.valueStart, found.valueEnd)
+    const undoLog = new UndoLog().of(found.value, found.valueStart, found.valueEnd)
     const maxValueBytes = isFull ? found.valueEnd - found.valueStart : Number.POSITIVE_INFINITY
     const speculated: SpeculatedCommand[] = []
     let resultBytes = 0

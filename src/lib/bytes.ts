@@ -160,6 +160,11 @@ export class ByteWriter {
     this.#length = 0
   }
 
+  /** Forgets the bytes after the first `length`. */
+  truncate(length: number): void {
+    this.#length = Math.min(this.#length, length)
+  }
+
   /**
    * Empties the writer like `reset`, and returns its buffer to the buffer pool if the buffer is
    * large. Earlier views must not be used afterwards, because the next user of the buffer

@@ -7,7 +7,7 @@
  * - A replication stream sends the writes in one frame, which a replica applies as an atomic unit.
  * - The log on disk has the writes in one batch.
  *
- * A write outside an atomic unit is a change by itself. Nothing is ever undone.
+ * A write outside an atomic unit is a change by itself. Only `store/undo.ts` takes writes back.
  */
 
 /**

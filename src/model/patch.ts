@@ -90,6 +90,15 @@ export function applyPatch(patch: Patch, value: Buffer, valueStart: number, oldL
   }
 }
 
+/** Calls `visit` with the range of the string that each piece replaces. */
+export function visitPieces({ command, start, end }: Patch, visit: (from: number, to: number) => void): void {
+  for (let at = start + HEADER_BYTES; at < end; ) {
+    const [offset, length] = [command.readUInt32BE(at), command.readUInt32BE(at + 4)]
+    visit(offset, offset + length)
+    at += PIECE_HEADER_BYTES + length
+  }
+}
+
 export function patchedCopy(patch: Patch, old: Buffer): Buffer {
   const value = Buffer.allocUnsafe(patchedLength(patch))
   applyPatch(patch, value, 0, old.copy(value))

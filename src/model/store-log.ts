@@ -63,6 +63,10 @@ export interface StoreLog {
   applied(entry: Entry, delta: Delta | undefined): void
   /** Logs that this version of a key has left the store, for example by eviction. */
   dropped(entry: Entry): void
+  /** Notes the present position, within an atomic unit. */
+  mark(): void
+  /** Forgets the changes since `mark`, which the store has undone. Call this in the same unit. */
+  rewind(): void
   /** Whether the response to every write must wait until the write is on disk (`whenSynced`). */
   readonly syncsWrites: boolean
   /** Never behind if `syncsWrites` is set, because responses then wait for the sync instead. */

@@ -178,6 +178,8 @@ export class DiskLog implements StoreLog {
   /** The size of the largest unit or single change in `#batch`, and in `#spare`. */
   #largestBytes = 0
   #largestSpareBytes = 0
+  /** The state at the last `mark`. */
+  readonly #marked = { changes: 0, unitStart: 0, largestBytes: 0, unsyncedSinceMs: null as number | null }
   /**
    * The next log file, or `creating` while it is being created. Until the log has switched to it,
    * changes go to the current file.
@@ -336,6 +338,27 @@ export class DiskLog implements StoreLog {
     // complete without these records.
     if (entry.isLive(this.#parts.clock.wallMs())) this.#changed()
     else this.#collected()
+  }
+
+  mark(): void {
+    const marked = this.#marked
+    this.#batch.mark()
+    marked.changes = this.changes
+    marked.unitStart = this.#unitStart
+    marked.largestBytes = this.#largestBytes
+    marked.unsyncedSinceMs = this.#unsyncedSinceMs
+  }
+
+  rewind(): void {
+    // After a failure, the batch is empty, and the snapshot that ends the gap has the undone state.
+    if (!this.#collects) return
+    const marked = this.#marked
+    this.#batch.rewind()
+    this.changes = marked.changes
+    if (!this.syncsWrites) this.outlet.written = Math.min(this.outlet.written, this.changes)
+    this.#unitStart = marked.unitStart
+    this.#largestBytes = marked.largestBytes
+    this.#unsyncedSinceMs = marked.unsyncedSinceMs
   }
 
   writeCopies(record: Buffer, isWhole: boolean): void {

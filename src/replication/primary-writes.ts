@@ -16,6 +16,7 @@ import type { WriteLog } from './conflicts/write-log.ts'
 import type { ChangeStream } from './core/change-stream.ts'
 import type { Context } from './core/context.ts'
 import { Role, type SlotTable } from './core/slot-table.ts'
+import { HeldOutputs } from './held-outputs.ts'
 import type { MemoryPressure } from './memory/memory-pressure.ts'
 import type { RoutingTableBroadcast } from './ownership/routing-table.ts'
 import type { Stability } from './ownership/stability.ts'
@@ -40,6 +41,7 @@ export class PrimaryWrites {
   readonly #table: SlotTable
   readonly #changes: ChangeStream
   readonly #replicas: Replicas
+  readonly #held: HeldOutputs
 
   constructor(context: Context, parts: PrimaryWriteParts) {
     this.#context = context
@@ -47,6 +49,8 @@ export class PrimaryWrites {
     this.#table = context.table
     this.#changes = context.changes
     this.#replicas = parts.replicas
+    this.#held = new HeldOutputs(context, parts.replicas, () => this.#checkPressure())
+    context.store.undo.output = this.#held
   }
 
   /**
@@ -58,9 +62,14 @@ export class PrimaryWrites {
     this.#table.changedMs[slot] = this.#context.clock.cachedNow()
     const result = this.#replicas.write(entry, slot, handle, delta)
     if (result === 'applied') this.logWrite(entry.key, entry.keyStart, entry.keyEnd, slot)
-    if (this.#table.primaries < SLOT_COUNT) this.#parts.pressure.onWrite()
-    if (this.#changes.isObserved && result === 'applied') this.#changes.report(entry, entry.event)
+    this.#checkPressure()
+    if (this.#changes.isObserved && result === 'applied') this.#held.report(entry, entry.event)
     return result
+  }
+
+  /** The check may delete old copies, which an undo must not make the log forget. */
+  #checkPressure(): void {
+    if (this.#table.primaries < SLOT_COUNT && !this.#context.store.undo.isOpen) this.#parts.pressure.onWrite()
   }
 
   /** See `SlotOwnership.writeMark`. */
@@ -119,7 +128,7 @@ export class PrimaryWrites {
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
     if (!this.#table.isPrimary(slot)) return
     if (!entry.tombstone && this.#changes.isObserved && !entry.isTagInvalidated)
-      this.#changes.report(entry, evicted ? EventCode.Evicted : EventCode.Expired)
+      this.#held.report(entry, evicted ? EventCode.Evicted : EventCode.Expired)
     this.#replicas.writeDrop(entry, slot)
   }
 

@@ -336,6 +336,10 @@ export class Replication {
     return this.#fence.wasPaused
   }
 
+  noteScript(): void {
+    this.#fence.noteScript()
+  }
+
   /**
    * Whether a split brain in this slot is still unresolved on this member. That is so if this
    * member still has to report the keys that it wrote as a deposed primary, or if it has a better

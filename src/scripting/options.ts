@@ -1,6 +1,6 @@
 /**
  * The limits of scripts. Execution time is CPU time, so that a suspended or throttled process does
- * not stop a script between two of its writes.
+ * not stop a short script.
  */
 
 /**
@@ -9,6 +9,11 @@
  * may pause (`exclusive-script.ts`) pauses after this time instead.
  */
 export const MAX_BLOCKING_MS = 500
+/**
+ * A script that writes may go on until this much real time has passed, because a stop undoes its
+ * work. Higher: with the undo, it can block its member for long enough to cause a failover.
+ */
+export const MAX_WRITING_MS = 1200
 /**
  * Limits the execution time of a script that runs in time slices. The limit is
  * `MAX_SLICED_MS` plus `MS_PER_KEY` for each key in the script's database, so that the script can

@@ -38,6 +38,8 @@ export interface Script {
    * if each of its calls has the form `redis.call('NAME', ...)`.
    */
   readonly mayLeaveSlot: boolean
+  /** What this member has seen of the calls whose declared keys were all in one slot. */
+  readonly seen: { hasLeftSlot: boolean; callsInSlot: number }
 }
 
 const NEWLINE = 0x0a
@@ -63,7 +65,8 @@ export function parseScript(body: Buffer): Script {
   const text = body.toString('latin1')
   const listsKeys = /(['"])(scan|keys)\1/i.test(text)
   const mayLeaveSlot = text.matchAll(TOKENS).some(({ groups }) => groups?.['unknown'] !== undefined)
-  if (body.toString('latin1', 0, 2) !== '#!') return { sha, body, source: body, flags: null, listsKeys, mayLeaveSlot }
+  const facts = { sha, body, listsKeys, mayLeaveSlot, seen: { hasLeftSlot: false, callsInSlot: 0 } }
+  if (body.toString('latin1', 0, 2) !== '#!') return { ...facts, source: body, flags: null }
   const end = body.indexOf(NEWLINE)
   if (end < 0) throw new Error('Invalid script shebang')
   const [engine, ...options] = body.toString('latin1', 0, end).trim().split(/\s+/)
@@ -78,5 +81,5 @@ export function parseScript(body: Buffer): Script {
       flags.add(flag)
     }
   }
-  return { sha, body, source: body.subarray(end), flags, listsKeys, mayLeaveSlot }
+  return { ...facts, source: body.subarray(end), flags }
 }

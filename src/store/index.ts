@@ -32,3 +32,4 @@ export { MAKE_SPACE_BYTES } from './store.ts'
 export function createStore(options: StoreOptions, random: Random): Store {
   return new SlabStore(options, random)
 }
+export type { Undo, UndoneOutput } from './undo.ts'

@@ -67,6 +67,12 @@ export class MissingKeys {
     return version
   }
 
+  /** Returns a function that takes back `created`, or `null` if that would drop nothing. */
+  save(hash: number): (() => void) | null {
+    const missing = this.#young.get(hash | 0) ?? this.#old.get(hash | 0)
+    return missing === undefined ? null : () => void this.#young.set(hash | 0, missing)
+  }
+
   /**
    * Drops the version that WATCH gave the missing key with this hash, because the key now gets a
    * value. Allocates nothing.

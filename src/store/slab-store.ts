@@ -84,6 +84,7 @@ import {
   type StoreOptions,
   type StoreStats,
 } from './store.ts'
+import { Undo } from './undo.ts'
 
 /**
  * The memory that is set aside for the inner nodes of the indexes, which are outside the arena: a
@@ -106,6 +107,7 @@ export class SlabStore implements Store {
   keepsRules = false
   readonly epochs: AccessEpochs = new AccessEpochs()
   readonly unit: AtomicUnit = new AtomicUnit()
+  readonly undo: Undo
   readonly hits: KeySampler = new KeySampler()
   readonly misses: KeySampler = new KeySampler()
   readonly missing: MissingKeys = new MissingKeys((key) => this.#indexes.hashOf(key, 0, key.length))
@@ -126,6 +128,7 @@ export class SlabStore implements Store {
   /** Scratch space for `visitSlot`. */
   readonly #addresses: number[] = []
   readonly #invalid = new Entry()
+  readonly #replaced = new Entry()
   readonly #onTagInvalidated: StoreOptions['onTagInvalidated']
   /**
    * The sequence number of the invalidation rule for a tag that is currently being applied to the
@@ -171,9 +174,11 @@ export class SlabStore implements Store {
       random,
     )
     const onDrop = (entry: Entry, slot: number, reason: DropReason): void => {
+      if (this.undo.isOpen) this.undo.dropped(entry, reason)
       if (reason !== 'expired') this.log?.dropped(entry)
       options.onDrop?.(entry, slot, reason)
     }
+    this.undo = new Undo(this, onDrop)
     this.#evictor = new Evictor(
       this.#indexes,
       { ...options, onDrop },
@@ -336,11 +341,12 @@ export class SlabStore implements Store {
         if (copiedMark !== undefined) records.setLastAccess(old, copiedMark)
         return 'same'
       }
-      if (order > 0) return 'stale'
+      if (order > 0 && !this.undo.isReverting) return 'stale'
     }
     if (entry.keyEnd - entry.keyStart > MAX_KEY_BYTES || entry.valueEnd - entry.valueStart > MAX_VALUE_BYTES)
       return 'full'
     if (entry.tagsLength > 0 && this.#indexes.tagRules.covers(entry)) return this.apply(endOf(entry), nowMs, slot)
+    if (this.undo.isOpen) this.#saveForUndo(entry, old, hash, delta)
     if (!this.missing.isUnused && !entry.tombstone && (old === 0 || !records.isLive(old, nowMs)))
       this.missing.created(hash)
     this.#indexes.images.beforeChange(slot, hash)
@@ -387,6 +393,12 @@ export class SlabStore implements Store {
     if (mayOverdraw && !this.#isOverdrawing) return this.#overdraw(source, nowMs, slot, delta, accessMark)
     if (old === 0) this.#evictor.remember(source, hash, mark, nowMs)
     return 'full'
+  }
+
+  #saveForUndo(entry: Entry, old: number, hash: number, delta: Delta | undefined): void {
+    if (old !== 0) this.#indexes.records.readInto(old, this.#replaced)
+    if (!this.missing.isUnused) this.undo.onRevert(this.missing.save(hash))
+    this.undo.beforeWrite(entry, old === 0 ? null : this.#replaced, delta)
   }
 
   /**

@@ -34,6 +34,7 @@ import type { AccessEpochs } from './eviction/access-epochs.ts'
 import type { MissingKeys } from './missing-keys.ts'
 import type { SlotImages } from './slot-images.ts'
 import type { TagRules } from './tag-rules.ts'
+import type { Undo } from './undo.ts'
 
 /** Why the store removed an entry on its own, without a write that replaced or deleted it. */
 export type DropReason = 'evicted' | 'expired' | 'tombstone-collected'
@@ -233,6 +234,9 @@ export interface Store {
    * Sets the last access and the reuse count of an entry to those of another member's copy. O(1).
    */
   setAccessMark(key: Buffer, start: number, end: number, accessMark: number): void
+
+  /** Takes back the writes of an atomic unit. */
+  readonly undo: Undo
 
   /** Samples of the keys of recent reads: one for the hits and one for the misses. */
   readonly hits: KeySampler

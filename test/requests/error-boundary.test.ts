@@ -7,6 +7,7 @@ import type { Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { User } from '../../src/access/index.ts'
+import { FINAL_ATTEMPT } from '../../src/cache/attempt.ts'
 import type { AtomicHandler, AtomicRequest, Cache } from '../../src/cache/cache.ts'
 import { COMMANDS_REQUEST } from '../../src/commands/execute/atomic-commands.ts'
 import { ReplyWriter } from '../../src/commands/reply-writer.ts'
@@ -105,7 +106,7 @@ function faultyCache(fault: Error, isLate: boolean, escaped: unknown[]): Cache {
         if (name === 'scan') return (query: object) => spoiled(member.call(real, query))
         if (name === 'atomically')
           return (request: AtomicRequest) =>
-            member.call(real, { ...request, run: () => request.run(() => poison as never) })
+            member.call(real, { ...request, run: () => request.run(() => poison as never, FINAL_ATTEMPT) })
         return (...args: unknown[]) =>
           member.apply(
             real,
@@ -203,7 +204,7 @@ test('an exception in the check of a watched key, or in a request of another mem
   cache.select(0).atomically = ({ run, done }) =>
     setImmediate(() => {
       try {
-        run(fail)
+        run(fail, FINAL_ATTEMPT)
       } catch (error) {
         escaped.push(error)
       }
@@ -214,7 +215,7 @@ test('an exception in the check of a watched key, or in a request of another mem
     const client = await server.client()
     await client.ask('WATCH k\nMULTI\nSMOVE a b m\nEXEC', '+OK\r\n+OK\r\n+QUEUED\r\n-INTERNAL')
     assert.equal(escaped, [])
-    for (const type of [0, COMMANDS_REQUEST]) handler(Buffer.of(type), [key], fail, 0)
+    for (const type of [0, COMMANDS_REQUEST]) handler(Buffer.of(type), [key], fail, 0, FINAL_ATTEMPT)
     assert.is(server.errors.length, 3)
   } finally {
     await server.close()

@@ -87,6 +87,8 @@ test('a script that must be fetched from another member keeps its place', () => 
 test('after a lost response, nothing is repeated that a later write may have followed', () => {
   const scene = new PipelineScene('cache')
   const [primary, forwarder] = scene.membersFor('n')
+  // The first call of a script is a barrier.
+  scene.ask(scene.connect(forwarder), [`${COUNT} n`])
   scene.setRoundTrip(20)
   scene.run.clock.after(5, () => scene.run.network.reset(primary.host, forwarder.host))
   const replies = scene.ask(scene.connect(forwarder), ['SET n 1', 'GET n', 'MSET n 5 {n}b 5', `${COUNT} n`, 'GET n'])

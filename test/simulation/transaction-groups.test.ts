@@ -114,11 +114,11 @@ test('a pipeline of transactions, or as many clients, need the round trips of a 
   scene.run.close()
 })
 
-test('a script cannot use a key that only another transaction of its group has declared', () => {
+test('a script gets the same reply if another transaction of its group has declared its further key', () => {
   const { scene, a, b, ask, together } = start()
   const script = `EVAL return(redis.call('SET','{${a[0]}}other',1)) 2 ${a[0]} ${b[1]}`
   const [alone] = ask(script)
-  assert.match(alone as string, /^-/)
+  assert.is(alone, '+OK')
   assert.is(together([`COPY {${a[0]}}other ${b[0]}`], [script])[1], alone)
   scene.run.close()
 })

@@ -187,9 +187,8 @@ test('scripts use any key of the database through any member, also without decla
     assert.is(await say('EVAL', onAllKeys, '0'), '*3 *4 :11 $1 0 :2 :20 $4 only *1 $-1')
     await scene.advance(100)
     assert.equal([await say('KEYS *'), await say('DEL only')], ['*1 $4 only', ':1'])
-    assert.match(await say('EVAL', "redis.call('set', 'k', 1) return redis.call('move', 'k', 2)", '0'), 'non local')
-    assert.equal([await say('MOVE k 2'), await say('SELECT 2'), await say('GETDEL k')], [':1', '+OK', '$1 1'])
-    assert.match(await say('EVAL', write, '1', 'a'), /^-OVERLIMIT .* non local key .* unshardedDatabases/)
+    assert.is(await say('EVAL', "redis.call('set', 'k', 1) return redis.call('move', 'k', 2)", '0'), ':1')
+    assert.equal([await say('SELECT 2'), await say('GETDEL k')], ['+OK', '$1 1'])
     assert.equal([await say('SELECT 0'), await say('GETDEL job:1')], ['+OK', '$1 1'])
   }
 })

@@ -117,9 +117,12 @@ export class Executor {
       )
   }
 
-  /** Calls `run`, which executes a script or transaction, and waits for replicas and the disk. */
+  /**
+   * Calls `run`, which executes a script or transaction, and waits for replicas and the disk. `run`
+   * returns false if there is nothing to confirm.
+   */
   runFunction(
-    run: (operations: OperationRunner) => void,
+    run: (operations: OperationRunner) => boolean,
     slot: number,
     ack: AckMode,
     confirmMs: number,
@@ -127,8 +130,8 @@ export class Executor {
     done: Finished,
   ): void {
     const runWithOperations = (): Effect => {
-      run(this.#operations)
-      return { asked: true, wrote: true }
+      const asked = run(this.#operations)
+      return { asked, wrote: asked }
     }
     this.#confirmed(runWithOperations, slot, ack, 'if changed', confirmMs, timing, done)
   }

@@ -8,7 +8,6 @@ import { PartsGroup } from './holder/parts-group.ts'
 import { Primaries } from './holder/primaries.ts'
 import { type RunGroup, Scheduler } from './holder/scheduler.ts'
 import { OwnCalls } from './own-calls.ts'
-import { besideLocks } from './primary/beside-locks.ts'
 import { CommitRecords } from './primary/commit-records.ts'
 import { CopyServer } from './primary/copy-server.ts'
 import { LockTable } from './primary/lock-table.ts'
@@ -32,7 +31,6 @@ export function startLocks(uses: LocksContext): Scheduler {
   const records = new CommitRecords(context, calls)
   const runner = new PartRunner({ ...uses, calls, locks, writes, records })
   const copies = new CopyServer(context, calls, locks, writes, records, gate)
-  uses.atomicRequests.besideLocks = besideLocks(context, router.lockedKeys, copies)
   const primaries = new Primaries(context, calls)
   new Recovery({ context, calls, locks, records, runner, copies, holders: primaries })
   const forGroups = { ...uses, primaries }

@@ -6,6 +6,7 @@
  */
 import type { CacheError } from '../../model/errors.ts'
 import type { Timing } from '../../model/timing.ts'
+import type { Attempt } from '../attempt.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
 import type { AckMode, Requester } from '../operation.ts'
 import type { ResponseRoom } from '../response-room.ts'
@@ -41,12 +42,6 @@ export interface Part {
   onResult(result: Buffer): void
 }
 
-/** For a request that does not know all its keys. It runs on working copies. */
-export interface KeyFinding {
-  /** Asked after the last call of `run`. If true, its writes are dropped, without an error. */
-  isCancelled(): boolean
-}
-
 export interface LockedRequest {
   /** At most one part for each slot. Without parts, the request runs on working copies. */
   readonly parts: readonly Part[] | null
@@ -56,9 +51,9 @@ export interface LockedRequest {
    * Executes the request on working copies. May be called several times, and only the writes of the
    * last call are committed. A request with parts needs this too, if they cannot be executed.
    */
-  readonly run: (operations: OperationRunner) => void
-  /** If set, `run` may use further keys. */
-  readonly finding?: KeyFinding | undefined
+  readonly run: (operations: OperationRunner, attempt: Attempt) => void
+  /** True if `run` may use further keys. */
+  readonly findsKeys?: boolean
   readonly writes: boolean
   readonly ack: AckMode
   /** Identifies the client, so that it is not notified of the writes of its parts. */
@@ -67,7 +62,9 @@ export interface LockedRequest {
   readonly noTouch?: boolean
   /** True if the metrics have counted the operations of the parts already. */
   readonly isCounted?: boolean
-  /** True for a read that has run without locks before. It keeps no order with other requests. */
+  /**
+   * True for a request that has run without locks before. It keeps no order with other requests.
+   */
   readonly isRepeat?: boolean
   readonly requester: Requester | null
   /** Reserves memory for the results. If `null`, nothing is reserved. */

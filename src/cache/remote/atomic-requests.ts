@@ -2,6 +2,8 @@
  * Atomic requests: forwards a script or transaction whose keys are all in one slot to its primary,
  * where the `AtomicHandler` executes it. Such a request costs one message and locks no slot.
  *
+ * A script that needs a key of another slot is undone there, and its sender runs it with locks.
+ *
  * A script that pauses and continues in later event-loop turns is the exception: its slot is locked
  * until it ends.
  *
@@ -13,8 +15,10 @@ import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CacheError } from '../../model/errors.ts'
 import { databaseOf } from '../../model/stored-key.ts'
 import { Timing } from '../../model/timing.ts'
+import { type Attempt, FINAL_ATTEMPT, type ScriptKeys } from '../attempt.ts'
 import type { AtomicHandler, AtomicRequest, Execute } from '../cache.ts'
 import type { Context } from '../context.ts'
+import { DirectAttempt, type Obstacle } from '../execute/direct-attempt.ts'
 import type { Executor, Finished } from '../execute/executor.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
 import { writeOfFunction } from '../execute/write-gate.ts'
@@ -44,11 +48,13 @@ interface FunctionCall {
   readonly body: Buffer
   readonly origin: string
   readonly keyUse?: AtomicRequest['keyUse']
+  readonly scriptKeys?: ScriptKeys | undefined
   /** See `HybridClock.sentMs`. 0 if unknown. */
   readonly sentMs?: number
 }
 
 const KEY_USES = [undefined, 'named', 'repeatable'] as const
+const SCRIPT_KEYS: readonly (ScriptKeys | undefined)[] = [undefined, 'confined', 'may-find']
 
 /**
  * A call of kind `CallKind.FUNCTION`:
@@ -58,15 +64,17 @@ const KEY_USES = [undefined, 'named', 'repeatable'] as const
  *     | [u8 use of keys | [u48 time of sending]]
  *
  * `stores` is 1 if the request may need memory, 2 if it is known to only read, and otherwise 0. The
- * use of keys is 1 for `named`, and 2 for `repeatable`.
+ * use of keys is 1 for `named`, and 2 for `repeatable`. Scripts add 4 if `confined`, and otherwise
+ * 8.
  */
 export function encodeFunction(call: FunctionCall): Buffer {
-  const { slot, timeoutMs, heardBytes, ack, stores, isReadOnly, keys, body, origin, keyUse, sentMs } = call
+  const { slot, timeoutMs, heardBytes, ack, stores, isReadOnly, keys, body, origin, keyUse, scriptKeys, sentMs } = call
   const writer = new ByteWriter(256).u16(slot).u32(timeoutMs).u48(heardBytes).u8(ack)
   writer.u8(stores ? 1 : isReadOnly ? 2 : 0).u32(keys.length)
   for (const key of keys) writer.block(key)
   writer.block(body).text(origin)
-  if (keyUse !== undefined || sentMs) writer.u8(KEY_USES.indexOf(keyUse))
+  const use = KEY_USES.indexOf(keyUse) | (SCRIPT_KEYS.indexOf(scriptKeys) << 2)
+  if (use !== 0 || sentMs) writer.u8(use)
   return (sentMs ? writer.u48(sentMs) : writer).view()
 }
 
@@ -86,45 +94,53 @@ export function decodeFunction(bytes: Buffer): FunctionCall {
     keys,
     body: reader.block(),
     origin: reader.text(),
-    ...(reader.remaining > 0 && { keyUse: KEY_USES[reader.u8()] }),
+    ...(reader.remaining > 0 && useOf(reader.u8())),
     ...(reader.remaining > 0 && { sentMs: reader.u48() }),
   }
   return stores === 2 ? { ...call, isReadOnly: true } : call
 }
 
-/** Runs a request as one atomic unit, and checks its operations. Counts them unless `isRepeat`. */
-export type RunUnit = (
-  operations: OperationRunner,
-  request: Pick<AtomicRequest, 'origin' | 'stores' | 'run'>,
-  isRepeat?: boolean,
-) => Promise<void> | void
+function useOf(byte: number): Pick<FunctionCall, 'keyUse' | 'scriptKeys'> {
+  return { keyUse: KEY_USES[byte & 3], ...(byte >> 2 > 0 && { scriptKeys: SCRIPT_KEYS[byte >> 2] }) }
+}
 
-/**
- * Calls `run` on working copies of keys in a locked slot. Returns the function that applies its
- * writes, or `null` if it has needed a locked key.
- */
-export type RunBesideLocks = (
-  slot: number,
-  writes: boolean,
-  run: (operations: OperationRunner) => void,
-) => (() => CacheError | null) | null
+/** What the cache does for `AtomicRequests`. */
+export interface Units {
+  /** Runs a request as one atomic unit, and checks and counts its operations. */
+  run(operations: OperationRunner, request: Unit, attempt: Attempt): Promise<void> | void
+  /** Executes a request on working copies, after it has needed a key of another slot. */
+  runWithLocks(request: AtomicRequest): void
+}
+
+export type Unit = Pick<AtomicRequest, 'origin' | 'stores' | 'run'>
+
+/** How a request is executed at its primary. */
+interface Execution {
+  /** The slots of the keys that it names. The replicas of the first one confirm it. */
+  readonly slots: readonly number[]
+  readonly confirmMs: number
+  readonly timing: Timing | null
+  /** True if other keys of the slot are locked. */
+  readonly isBesideLocks?: boolean
+}
+
+type DirectRequest = Unit & Pick<AtomicRequest, 'ack' | 'scriptKeys' | 'isReadOnly' | 'done'>
 
 export class AtomicRequests {
   readonly #context: Context
   readonly #router: RequestRouter
   readonly #executor: Executor
   readonly #messages: MessageWait
-  readonly #runUnit: RunUnit
+  readonly #units: Units
   handler: AtomicHandler | null = null
-  besideLocks: RunBesideLocks = () => null
 
-  constructor(context: Context, router: RequestRouter, executor: Executor, messages: MessageWait, runUnit: RunUnit) {
+  constructor(context: Context, router: RequestRouter, executor: Executor, messages: MessageWait, units: Units) {
     const { calls, clock } = context
     this.#context = context
     this.#router = router
     this.#executor = executor
     this.#messages = messages
-    this.#runUnit = runUnit
+    this.#units = units
     calls.handle(CallKind.FUNCTION, (from, body, respond) => {
       if (respond === null) return
       const call = decodeFunction(body)
@@ -136,10 +152,16 @@ export class AtomicRequests {
   /** Builds the request that brings a script or transaction of a client to the slot's primary. */
   requestFor(request: AtomicRequest, slot: number): RemoteRequest {
     const { keys, ack, requester, room = null, timing = null, origin, stores, isReadOnly = false } = request
-    const { keyUse, onResult } = request
+    const { keyUse, scriptKeys, onResult } = request
     const done: Finished = (error) => {
       remote.onEnd?.()
       request.done(error)
+    }
+    const runWithLocks = (): void => this.#units.runWithLocks({ ...request, done })
+    const execute = (confirmMs: number, isBesideLocks: boolean = false): boolean => {
+      const obstacle = this.execute({ ...request, done }, { slots: [slot], confirmMs, timing, isBesideLocks })
+      if (obstacle === 'other slot') runWithLocks()
+      return obstacle !== 'lock'
     }
     const remote: RemoteRequest = {
       kind: CallKind.FUNCTION,
@@ -155,11 +177,9 @@ export class AtomicRequests {
       possiblyApplied: false,
       requester,
       room,
-      execute: (confirmMs) => this.execute(request, slot, ack, confirmMs, timing, done),
-      executeBesideLocks:
-        keyUse === 'repeatable'
-          ? (confirmMs) => this.#executeBesideLocks(request, slot, ack, confirmMs, timing, done)
-          : undefined,
+      execute,
+      executeBesideLocks: keyUse === 'repeatable' ? (confirmMs) => execute(confirmMs, true) : undefined,
+      runWithLocks,
       encode: (timeoutMs, sentMs, heardBytes) =>
         encodeFunction({
           slot,
@@ -172,6 +192,7 @@ export class AtomicRequests {
           body: request.encode(),
           origin,
           keyUse,
+          scriptKeys,
           sentMs,
         }),
       onResponse: (reader) => {
@@ -184,52 +205,44 @@ export class AtomicRequests {
     return remote
   }
 
-  /** Executes a request here, and waits for the replicas, the disk and its messages. */
-  execute(
-    request: Parameters<RunUnit>[1],
-    slot: number,
-    ack: AckMode,
-    confirmMs: number,
-    timing: Timing | null,
-    done: Finished,
-  ): void {
+  /**
+   * Executes a request here, and waits for the replicas, the disk and its messages. If it returns
+   * an obstacle, the request has had no effect, and is not answered.
+   */
+  execute(request: DirectRequest, execution: Execution): Obstacle | null {
+    const { ack, done } = request
+    const { slots, confirmMs, timing } = execution
+    const slot = slots[0] as number
     const { diskChanges } = this.#executor
     const messages = this.#messages
     const { published } = messages
+    const attempt = this.#attemptOf(request, execution)
     let lastMessage = published
     let continues = false
-    const run = (operations: OperationRunner): void => {
-      const rest = this.#runUnit(operations, request)
+    const run = (operations: OperationRunner): boolean => {
+      const rest = this.#units.run(operations, request, attempt ?? FINAL_ATTEMPT)
       lastMessage = messages.published
-      if (!(rest instanceof Promise)) return
+      if (!(rest instanceof Promise)) return !attempt?.isVoid
       continues = true
       const finish: Finished = (error) => messages.after(messages.published, () => done(error))
       this.#finishLater(rest, slot, ack, diskChanges, confirmMs, finish)
+      return true
     }
     this.#executor.runFunction(run, slot, ack, confirmMs, timing, (error) => {
-      if (continues) return
+      if (continues || attempt?.isVoid) return
       if (lastMessage === published) done(error)
       else messages.after(lastMessage, () => done(error))
     })
+    return attempt?.obstacle ?? null
   }
 
-  /** Like `execute`. See `Request.executeBesideLocks`. */
-  #executeBesideLocks(
-    request: Parameters<RunUnit>[1] & Pick<AtomicRequest, 'isReadOnly'>,
-    slot: number,
-    ack: AckMode,
-    confirmMs: number,
-    timing: Timing | null,
-    done: Finished,
-  ): boolean {
-    const apply = this.besideLocks(slot, !request.isReadOnly, (operations) => void this.#runUnit(operations, request))
-    if (apply === null) return false
-    let failure: CacheError | null = null
-    const run = (): void => {
-      failure = apply()
-    }
-    this.#executor.runFunction(run, slot, ack, confirmMs, timing, (error) => done(error ?? failure))
-    return true
+  /** Returns `null` if nothing of the request can have to be undone. */
+  #attemptOf({ scriptKeys, isReadOnly }: DirectRequest, { slots, isBesideLocks }: Execution): DirectAttempt | null {
+    if (scriptKeys === undefined && !isBesideLocks) return null
+    const findsKeys = scriptKeys !== undefined && scriptKeys !== 'confined'
+    const isAlone = this.#context.ownership.otherMembers().length === 0
+    const locks = isBesideLocks ? { keys: this.#router.lockedKeys, writes: !isReadOnly } : null
+    return new DirectAttempt(this.#context, { slots: findsKeys && !isAlone ? new Set(slots) : null, locks, findsKeys })
   }
 
   /**
@@ -259,7 +272,7 @@ export class AtomicRequests {
 
   /** Builds the request for a script or transaction that the member `from` has forwarded. */
   peerRequest(from: string, call: FunctionCall, timing: Timing | null, respond: Respond): Request {
-    const { slot, heardBytes, ack, stores, keys, body, origin } = call
+    const { slot, heardBytes, stores, keys, body, origin, scriptKeys } = call
     const { handler } = this
     const [first] = keys
     const execute = (confirmMs: number, isBesideLocks: boolean = false): boolean => {
@@ -277,11 +290,10 @@ export class AtomicRequests {
         result = produced
         window.produced(0, result.length)
       }
-      const run = (execute: Execute): Promise<void> | void => {
-        const produced = handler(body, keys, execute, databaseOf(first, 0))
+      const run = (execute: Execute, attempt: Attempt): Promise<void> | void => {
+        const produced = handler(body, keys, execute, databaseOf(first, 0), attempt)
         return produced instanceof Promise ? produced.then(keep) : keep(produced)
       }
-      const request = { origin, stores, run, isReadOnly: call.isReadOnly === true }
       const done: Finished = (error) => {
         window.sent(result.length)
         if (error !== null) respond(encodeError(error, timing))
@@ -295,12 +307,19 @@ export class AtomicRequests {
             ).view(),
           )
       }
-      if (!isBesideLocks) this.execute(request, slot, ack as AckMode, confirmMs, timing, done)
-      else if (!this.#executeBesideLocks(request, slot, ack as AckMode, confirmMs, timing, done)) {
-        window.produced(result.length, 0)
-        return false
+      const request = {
+        origin,
+        stores,
+        run,
+        scriptKeys,
+        isReadOnly: call.isReadOnly === true,
+        ack: call.ack as AckMode,
+        done,
       }
-      return true
+      const obstacle = this.execute(request, { slots: [slot], confirmMs, timing, isBesideLocks })
+      if (obstacle !== null) window.produced(result.length, 0)
+      if (obstacle === 'other slot') respond(Buffer.of(ResponseStatus.NeedsLocks))
+      return obstacle !== 'lock'
     }
     const fail = this.#router.refusal(slot, respond)
     const bytes = bytesOf(keys) + body.length

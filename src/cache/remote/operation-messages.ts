@@ -388,6 +388,8 @@ export const ResponseStatus = codes('ResponseStatus', {
   Unit: 7,
   /** Ends the response to a batch that took too long: the remaining requests were not executed. */
   Postponed: 8,
+  /** Not executed: a script needs a key of another slot, so the sender must lock its keys. */
+  NeedsLocks: 9,
 })
 
 /**

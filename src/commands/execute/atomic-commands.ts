@@ -7,8 +7,10 @@
  *     request   u8 2 | u8 protocol | u16 watches x (block key | u48 ms | u16 counter |
  *               text writer) | u32 commands x command
  *     command   u8 database | block script, or empty | u32 x block: its keys, or the arguments
- *     result    u8 0, 1 if a watched key has changed, or 2 after an exception | block replies
+ *     result    u8 0, 1 if a watched key has changed, 2 after an exception, or 3 if a script was
+ *               stopped and all writes were undone | block replies
  */
+import { FINAL_ATTEMPT } from '../../cache/attempt.ts'
 import type { AtomicRequest, Cache, Execute } from '../../cache/cache.ts'
 import { ReadCheck } from '../../cache/locks/read-check.ts'
 import { executeMany } from '../../cache/many-operations.ts'
@@ -28,10 +30,10 @@ import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/byte
 import type { Logger } from '../../lib/logger.ts'
 import { budget, Cost } from '../../model/command-budget.ts'
 import { CacheError, type Done, failureOf, isLimit } from '../../model/errors.ts'
-import { slotOf } from '../../model/slot.ts'
+import { isSharded, slotOf } from '../../model/slot.ts'
 import { DATABASES } from '../../model/stored-key.ts'
 import { rethrowIfFatal } from '../../requests/error-boundary.ts'
-import { MAX_MEMORY_BYTES, TOO_LONG } from '../../scripting/index.ts'
+import { MAX_MEMORY_BYTES, TimeBudget } from '../../scripting/index.ts'
 import { type Arguments, argumentsOf, readArguments } from '../arguments.ts'
 import { ReplyError } from '../reply-error.ts'
 import { errorOf, type Protocol, type ReplyWriter } from '../reply-writer.ts'
@@ -45,7 +47,15 @@ import { wayOfCommand } from './command-way.ts'
 import { AFTER_REFUSAL, isLimitError } from './limit-errors.ts'
 import { isLong, LongCommand, UNIT_PART_KEYS } from './long-command.ts'
 import { adaptTo } from './pipeline.ts'
-import { findsKeys, keysOf, mayWrite, storedKeysOf, type UnitCommand, usesOtherKeys } from './unit-command.ts'
+import {
+  findsKeys,
+  isRepeatable,
+  keysOf,
+  mayWrite,
+  storedKeysOf,
+  type UnitCommand,
+  usesOtherKeys,
+} from './unit-command.ts'
 
 /**
  * The first byte of an atomic request between members tells its type. This value marks a list of
@@ -55,6 +65,7 @@ export const COMMANDS_REQUEST = 2
 const READ_ONLY_SCRIPT = 1
 const KEYS_CHANGED = 1
 const FAILED = 2
+const STOPPED = 3
 /**
  * All replies of one atomic request (such as a transaction) share a size limit. This many bytes of
  * that limit are set aside for each command, so that there is always space for its error reply.
@@ -71,7 +82,7 @@ const SCRIPT_REPLY_BYTES = MAX_MEMORY_BYTES / 2
 export const ASKS_MEMBERS: CacheError = new CacheError('TRY_AGAIN', 'the script needs all members')
 const SCRIPT_STOPPED = new CacheError(
   'COMMAND_TOO_COSTLY',
-  'a script ran for too long and was stopped: nothing was written',
+  'a script was stopped at its limit of time, memory or keys: nothing was written',
 )
 
 export interface AtomicCall {
@@ -111,9 +122,9 @@ interface Request {
 
 /**
  * The result of an atomic request: one reply for each command, or a status code if a watched key
- * has changed or an exception occurred.
+ * has changed, an exception occurred or a script was stopped.
  */
-type Result = readonly Buffer[] | typeof KEYS_CHANGED | typeof FAILED
+type Result = readonly Buffer[] | typeof KEYS_CHANGED | typeof FAILED | typeof STOPPED
 
 /**
  * The callback of an atomic call, which gets one reply for each command, or `null` if a watched key
@@ -193,7 +204,7 @@ export class AtomicCommands {
 
   /** Executes commands without scripts, for a request that could not be executed in parts. */
   runWhole({ session, protocol, commands }: AtomicCall, execute: Execute): readonly Buffer[] | null {
-    const unit = { execute, database: session.database, spansSlots: true, effects: [] }
+    const unit = { execute, database: session.database, spansSlots: true, attempt: FINAL_ATTEMPT }
     const result = this.#guarded(() => this.#execute({ protocol, commands, watches: [] }, session.cache, unit))
     return typeof result === 'number' ? null : result
   }
@@ -203,7 +214,8 @@ export class AtomicCommands {
     const { cache } = session
     const { room } = session
     const named = commands.filter((one) => !findsKeys(session, one))
-    const keyless = named.length < commands.length ? { usesKeys: false, asksMembers: false } : undefined
+    const keyless =
+      named.length < commands.length ? { usesKeys: false, publishes: false, asksMembers: false } : undefined
     const keys = call.route === undefined ? keysToLock(named) : [call.route]
     for (const { key } of watches) keys.push(key)
     if (commands.some(({ command }) => command.writes)) {
@@ -213,19 +225,13 @@ export class AtomicCommands {
     const hasScript = commands.some(({ script }) => script)
     const spansSlots = keyless !== undefined || (hasScript && new Set(keys.map((key) => slotOf(key))).size > 1)
     let result: Result = FAILED
-    const cancellation = (): CacheError | null => {
-      if (keyless === undefined || typeof result === 'number') return null
-      if (keyless.asksMembers) return ASKS_MEMBERS
-      return result.some((reply) => errorOf(reply)?.startsWith(TOO_LONG)) ? SCRIPT_STOPPED : null
-    }
-    const effects: ScriptUnit['effects'] = []
     const writes = commands.some(mayWrite)
     const requestBytes = commands.reduce((sum, { args, script }) => sum + args.span + (script?.bytes ?? 0), 0)
     session.order.atomically({
       keys: [],
       storedKeys: keys,
       keyUse: keyUseOf(call, keys),
-      finding: keyless && { isCancelled: () => cancellation() !== null },
+      scriptKeys: !hasScript ? undefined : keyless !== undefined || leavesSlot(commands) ? 'finds' : 'may-find',
       bytes: requestBytes,
       stores: commands.some(({ command, script }) => command.ifFull !== 'try' || script?.readOnly === false),
       isReadOnly: !writes,
@@ -234,9 +240,8 @@ export class AtomicCommands {
       room,
       timing: session.timing,
       origin: session.tracking?.origin ?? '',
-      run: (execute) => {
-        const unit = { execute, database: session.database, spansSlots, keyless, effects }
-        effects.length = 0
+      run: (execute, attempt) => {
+        const unit = { execute, database: session.database, spansSlots, keyless, attempt }
         if (keyless !== undefined) keyless.asksMembers = false
         result = this.#guarded(() => this.#execute(call, cache, unit))
         // Charge large replies to the client's memory, because they may stay in memory until a
@@ -251,9 +256,8 @@ export class AtomicCommands {
       },
       done: (failure) => {
         try {
-          const error = failure ?? cancellation()
-          runEffects(effects, error)
-          if (error !== null) done(error, null)
+          if (failure !== null) done(failure, null)
+          else if (result === STOPPED) done(keyless?.asksMembers ? ASKS_MEMBERS : SCRIPT_STOPPED, null)
           else if (result === FAILED) done(new CacheError('INTERNAL', 'internal error'), null)
           else done(null, result === KEYS_CHANGED ? null : result)
         } catch (fault) {
@@ -265,10 +269,9 @@ export class AtomicCommands {
 
   /**
    * Executes an atomic request that another member has sent, and returns the encoded result.
-   * `cache` and `execute` operate on the database with the number `database`.
+   * `cache` operates on the database of the `unit`.
    */
-  serve(reader: ByteReader, cache: Cache, database: number, execute: Execute, serveScript: ServeScript): Buffer {
-    const unit = { execute, database, spansSlots: false, effects: [] }
+  serve(reader: ByteReader, cache: Cache, unit: Omit<ScriptUnit, 'time'>, serveScript: ServeScript): Buffer {
     return encodeResult(this.#guarded(() => this.#execute(decodeRequest(reader, serveScript), cache, unit)))
   }
 
@@ -292,7 +295,7 @@ export class AtomicCommands {
     const reply = this.#reply.open(protocol)
     // Drop what an earlier exception may have left.
     reply.toBuffer()
-    const time = { startedMs: null }
+    const time = new TimeBudget()
     let leftBytes = MAX_UNIT_RESULT_BYTES - commands.length * SHORT_REPLY_BYTES
     let hasUnitWritten = false
     let refusesWrites = false
@@ -326,6 +329,7 @@ export class AtomicCommands {
         writeCacheError(reply.writer, error, this.#logger)
       }
       let one = reply.toOwnBuffer()
+      if (unit.attempt.isCancelled || unit.attempt.isVoid) return STOPPED
       if (one.length > SHORT_REPLY_BYTES + Math.max(0, leftBytes) && !hasWritten) {
         reply.writer.error(NO_ROOM_FOR_REPLY)
         one = reply.toOwnBuffer()
@@ -340,18 +344,14 @@ export class AtomicCommands {
   }
 }
 
-/**
- * Runs the side effects that scripts have deferred, such as PUBLISH. They are skipped if the atomic
- * request failed with an error that guarantees that nothing was written.
- */
-export function runEffects(effects: ScriptUnit['effects'], error: CacheError | null): void {
-  if (error?.row.touched !== 'no') for (const { run } of effects) run()
+function leavesSlot(commands: readonly UnitCommand[]): boolean {
+  return commands.some(({ script, database }) => script?.leavesSlot && isSharded(database))
 }
 
-function keyUseOf({ commands, route }: AtomicCall, keys: readonly Buffer[]): AtomicRequest['keyUse'] {
+function keyUseOf({ session, commands, route }: AtomicCall, keys: readonly Buffer[]): AtomicRequest['keyUse'] {
   if (route !== undefined || keys.length > MAX_LOCKED_KEYS) return undefined
   if (!commands.some(usesOtherKeys)) return 'named'
-  return commands.every(({ script }) => script?.isRepeatable !== false) ? 'repeatable' : undefined
+  return commands.every(({ script, database }) => !script || isRepeatable(session, database)) ? 'repeatable' : undefined
 }
 
 function bytesOf(replies: readonly Buffer[]): number {
@@ -498,7 +498,7 @@ export function encodeResult(result: Result): Buffer {
 export function decodeResult(result: Buffer, commands: number): Result {
   const reader = new ByteReader(result)
   const status = reader.u8()
-  if (status !== 0) return status === KEYS_CHANGED ? KEYS_CHANGED : FAILED
+  if (status !== 0) return status === KEYS_CHANGED || status === STOPPED ? status : FAILED
   const replies: Buffer[] = []
   while (replies.length < commands) replies.push(reader.block())
   return replies

@@ -16,7 +16,11 @@ const LIMIT = new RegExp(`\\b(${[...LIMIT_CODES].join('|')})\\b`)
 /** Lua reports a lack of memory only as text. */
 const NO_LUA_MEMORY = /^ERR (Error (running|compiling) script.*|user_script:\d+: )?not enough memory/
 
+export function isLuaMemoryError(error: string): boolean {
+  return NO_LUA_MEMORY.test(error)
+}
+
 /** `error` is the text of an error reply, or `null` for any other reply. */
 export function isLimitError(error: string | null): boolean {
-  return error !== null && (LIMIT.test(error) || NO_LUA_MEMORY.test(error))
+  return error !== null && (LIMIT.test(error) || isLuaMemoryError(error))
 }

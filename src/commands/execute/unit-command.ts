@@ -79,6 +79,11 @@ export function locksFoundKeys({ cache }: Session, database: number, script: { r
   return isSharded(database) && (!cache.cluster.alone || script.listsKeys)
 }
 
+/** Whether all that a script does can be undone. With a whole database, it can also flush it. */
+export function isRepeatable({ cache }: Session, database: number): boolean {
+  return isSharded(database) && !cache.cluster.alone
+}
+
 /** Whether the command may use keys that it does not name. */
 export function usesOtherKeys({ command, script }: UnitCommand): boolean {
   return script !== undefined || command.row.sorts === true

@@ -2,20 +2,26 @@
  * RedisCalls: executes the commands that Lua scripts send with `redis.call` and `redis.pcall`.
  *
  * A call is checked as in Redis (arity, `noscript`, ACL, read-only scripts), and its result is a
- * RESP reply. An atomic script gets that reply at once, so it may use only the keys that it holds,
- * and no command that waits for other members. If the script may be attempted several times, its
- * messages and log entries are deferred until the commit. A script in time slices sends each
- * command as a separate request (`sliced-calls.ts`).
+ * RESP reply. An atomic script gets that reply at once, so it may call no command that waits for
+ * other members. Its messages are deferred until its writes stand. A script in time slices sends
+ * each command as a separate request (`sliced-calls.ts`).
  *
  * `script-runner.ts` decides how a script runs, and `scripting/` converts between RESP and Lua.
  */
+import type { Attempt } from '../../cache/attempt.ts'
 import type { Cache, Execute } from '../../cache/cache.ts'
 import { operationRow } from '../../cache/operation.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { OVER_LIMIT, overLimit } from '../../model/errors.ts'
 import { isSharded, slotIn } from '../../model/slot.ts'
-import type { Protocol, ScriptEngine, ScriptInput } from '../../scripting/index.ts'
+import {
+  type Protocol,
+  type ScriptEngine,
+  type ScriptInput,
+  ScriptStopped,
+  type TimeBudget,
+} from '../../scripting/index.ts'
 import { Arguments } from '../arguments.ts'
 import { type AtomicCommands, executeCommand } from '../execute/atomic-commands.ts'
 import { CommandReply } from '../execute/command-reply.ts'
@@ -26,6 +32,7 @@ import { ReplyError } from '../reply-error.ts'
 import { errorOf } from '../reply-writer.ts'
 import type { KeylessRun, ScriptUnit, Session } from '../session/session.ts'
 import { checkChannel } from '../table/arguments/name-argument.ts'
+import type { Call } from '../table/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand, UnknownCommandError } from '../table/command-table.ts'
 import { keyAfter } from '../table/key-positions.ts'
 import { writeCacheError } from '../table/outcome-reply.ts'
@@ -39,13 +46,20 @@ export interface RedisCallsOptions {
   readonly logger: Logger
 }
 
-/** Executes the command that is encoded in a range of Lua's memory, and returns its reply. */
-type AtomicCall = (memory: Buffer, start: number, end: number, protocol: Protocol) => Buffer
+/** One attempt of an atomic script. */
+interface AtomicCalls {
+  /** Executes the command that is encoded in a range of Lua's memory, and returns its reply. */
+  call(memory: Buffer, start: number, end: number, protocol: Protocol): Buffer
+  /** Whether the script has only scanned collections, and deleted keys and members. */
+  isInvalidating(): boolean
+}
 
 /** The state of a script that runs atomically, and its access to the keys. */
 interface Atomic {
   readonly execute: Execute
-  /** Whether the script may use the key in argument `i`. */
+  readonly attempt: Attempt
+  readonly time: TimeBudget
+  /** Whether the script may use the key in argument `i`, if its attempt finds no further keys. */
   readonly mayUse: (args: Arguments, i: number) => boolean
   /** True if the script runs at the primary of an unsharded database, so all keys are local. */
   readonly hasDatabase: boolean
@@ -53,12 +67,13 @@ interface Atomic {
   readonly keyless: KeylessRun | undefined
   /** True once the script has called its first command. */
   hasCalled: boolean
-  /**
-   * The state that is kept for a script that may be attempted several times before its writes are
-   * committed. `effects` lists its side effects, which are deferred until the commit. `times` lists
-   * the replies that it got to TIME, which must be the same in every attempt.
-   */
-  readonly repeats: { readonly effects: ScriptUnit['effects']; readonly times: Buffer[]; timesRead: number } | null
+  /** The kinds of its commands on keys so far, as bits of `Step`. */
+  steps: number
+  /** True once a key of another slot was refused. Further refusals are not logged. */
+  wasConfined: boolean
+  /** The replies to TIME, which must be the same in every attempt on working copies. */
+  readonly times: Buffer[]
+  timesRead: number
 }
 
 /** The state in which the commands of one script are executed. */
@@ -86,10 +101,11 @@ const LENGTH_BYTES = 4
  */
 const CHANGES_SESSION: ReadonlySet<string> = new Set(['select', 'readonly', 'readwrite'])
 const UNKNOWN_COMMAND = 'ERR Unknown Redis command called from script'
-const NOT_LOCAL = overLimit(
+export const NOT_LOCAL: string = overLimit(
   'Script attempted to access a non local key in a cluster node: ' +
-    'declare it in KEYS, or use the store profile or the unshardedDatabases option',
+    'its keys are too many or too large to lock. Use the store profile or the unshardedDatabases option',
 )
+const NOT_LOCAL_REPLY = errorReply(NOT_LOCAL)
 const WAITS = overLimit(
   'This Redis command waits for other members ' +
     'and is not allowed from script with keys or in an unsharded database',
@@ -102,20 +118,17 @@ const WAITS = overLimit(
 const SCANS_FIRST = 'SCAN waits for other members and is not allowed from a script with keys in a transaction'
 /** The reply that asks for the restart. Its bytes are a part of the format between members. */
 export const RESTART_REPLY: Buffer = Buffer.from(`-ERR ${SCANS_FIRST}\r\n`)
-/**
- * The limit for the total bytes of PUBLISH messages that a script defers until its writes are
- * committed. The messages are all published in one event-loop turn, which the script's time limit
- * does not cover.
- */
-const MAX_EFFECTS_BYTES = 4 * 1024 * 1024
-/**
- * Each deferred PUBLISH message counts this many bytes toward `MAX_EFFECTS_BYTES` in addition to
- * its length, so that the number of short messages is limited too.
- */
-const EFFECT_BYTES = 1024
 const PUBLISHES_TOO_MUCH = overLimit(
   'A script with keys of several slots can publish at most 4 MiB, or 4000 short messages',
 )
+const Step = { Scans: 1, DeletesKeys: 2, RemovesMembers: 4, Other: 8 } as const
+/** The commands with which a script deletes the keys that an index lists, as Symfony's tags do. */
+const INVALIDATION_STEPS: ReadonlyMap<string, number> = new Map([
+  ...['sscan', 'zscan', 'hscan'].map((name) => [name, Step.Scans] as const),
+  ...['del', 'unlink'].map((name) => [name, Step.DeletesKeys] as const),
+  ...['srem', 'zrem', 'hdel'].map((name) => [name, Step.RemovesMembers] as const),
+])
+const LEFT_SLOT = { hasLeftSlot: true, callsInSlot: 0 } as const
 const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script'
 
 export class RedisCalls {
@@ -135,16 +148,14 @@ export class RedisCalls {
    * Returns `redis.call` for one attempt of an atomic script. `times` has the replies to TIME from
    * the earlier attempts, and receives further ones.
    */
-  atomically(
-    session: Session,
-    input: ScriptInput,
-    readOnly: boolean,
-    unit: Omit<ScriptUnit, 'time'>,
-    times: Buffer[],
-  ): AtomicCall {
-    const context: Context = { session, readOnly, atomic: this.#atomicOf(session, input, unit, times) }
-    return (memory, start, end, protocol) =>
-      this.#commandAtOnce(context, argumentsOf(memory, start, end, this.#args), protocol)
+  atomically(session: Session, input: ScriptInput, readOnly: boolean, unit: ScriptUnit, times: Buffer[]): AtomicCalls {
+    const atomic = this.#atomicOf(session, input, unit, times)
+    const context: Context = { session, readOnly, atomic }
+    return {
+      call: (memory, start, end, protocol) =>
+        this.#commandAtOnce(context, argumentsOf(memory, start, end, this.#args), protocol),
+      isInvalidating: () => (atomic.steps & ~Step.RemovesMembers) === (Step.Scans | Step.DeletesKeys),
+    }
   }
 
   /** Executes a command of a script in time slices. `done` gets its reply, now or later. */
@@ -153,54 +164,69 @@ export class RedisCalls {
     this.#command({ session, readOnly, atomic: null, caller }, args, new CommandReply(protocol), done)
   }
 
-  #atomicOf(session: Session, input: ScriptInput, unit: Omit<ScriptUnit, 'time'>, times: Buffer[]): Atomic {
-    const allowsOom = input.script.flags?.has('allow-oom') === true
-    const { keyless } = unit
+  #atomicOf(session: Session, input: ScriptInput, unit: ScriptUnit, times: Buffer[]): Atomic {
+    const { script, keys } = input
+    const { keyless, attempt, database, time } = unit
+    const allowsOom = script.flags?.has('allow-oom') === true
+    const ownSlot = attempt.isOnCopies && isInOneSlot(keys, database) ? slotIn(database, keys[0] as Buffer) : null
     const execute: Execute = (operation) => {
+      const writes = operationRow(operation.code)?.writes
       if (keyless !== undefined) keyless.usesKeys = true
       if (allowsOom && operation.ifFull === 'refuse') operation.ifFull = 'try'
-      // Refuse MOVE or COPY to another database if the destination key may be outside the script's
-      // slot. Only the script's declared keys are locked, and the destination is not one of them.
-      const leavesDatabase = (operation.targetDatabase ?? unit.database) !== unit.database
-      const leavesSlot = (): boolean => operation.secondSlotIn(unit.database) !== operation.slotIn(unit.database)
-      if (leavesDatabase && keyless === undefined && (unit.spansSlots || leavesSlot()) && !session.cache.cluster.alone)
+      // A confined script cannot MOVE or COPY to another database if the destination key may be
+      // outside its slot, because that key is not locked.
+      const leavesDatabase = (operation.targetDatabase ?? database) !== database
+      const leavesSlot = (): boolean => operation.secondSlotIn(database) !== operation.slotIn(database)
+      if (leavesDatabase && !attempt.findsKeys && (unit.spansSlots || leavesSlot()) && !session.cache.cluster.alone)
         throw new ReplyError(NOT_LOCAL)
+      if (attempt.isOnCopies) {
+        const slots = [operation.slotIn(database)]
+        if (operationRow(operation.code)?.twoKeys) slots.push(operation.secondSlotIn(database))
+        if (writes) for (const slot of slots) session.writtenSlots?.add(slot)
+        if (ownSlot !== null && slots.some((slot) => slot !== ownSlot)) Object.assign(script.seen, LEFT_SLOT)
+      }
       // Limit the result size of a write to what fits into Lua's memory. Otherwise a pop could
       // remove items that the script cannot receive, and they would be lost.
-      if (operationRow(operation.code)?.writes) operation.maxResultBytes = this.#options.engine.maxReplyBytes
+      if (writes) operation.maxResultBytes = this.#options.engine.maxReplyBytes
       return unit.execute(operation)
     }
-    const mayRepeat = keyless !== undefined || (unit.spansSlots && !session.cache.cluster.alone)
-    const repeats = mayRepeat ? { effects: unit.effects, times, timesRead: 0 } : null
-    const hasDatabase = !isSharded(unit.database) && !mayRepeat
     return {
       execute,
-      mayUse: keyless === undefined ? this.#usable(input.keys, unit) : () => true,
+      attempt,
+      time,
+      mayUse: this.#usable(keys, unit),
       keyless,
-      hasDatabase,
+      hasDatabase: !isSharded(database) && !attempt.isOnCopies,
       mayRestart: unit.mayRestart === true,
       hasCalled: false,
-      repeats,
+      steps: 0,
+      wasConfined: false,
+      times,
+      timesRead: 0,
     }
   }
 
   /**
-   * Returns a predicate that tells whether an atomic script may use a key. If the script's declared
-   * keys are all in one slot, it may use any key of that slot. Otherwise it may use only the
-   * declared keys. If the cluster has a single member, it may use any key.
+   * Returns a predicate that tells whether a confined script may use a key. If the request's keys
+   * are all in one slot, it may use any key of that slot. Otherwise it may use only its declared
+   * keys. If the cluster has a single member, it may use any key.
    */
-  #usable(keys: readonly Buffer[], { database, spansSlots }: Omit<ScriptUnit, 'time'>): Atomic['mayUse'] {
-    const { cache } = this.#options
-    const slot = slotIn(database, keys[0] ?? NO_BYTES)
-    if (!spansSlots)
-      return (args, i) => slotIn(database, args.buffer, args.start(i), args.end(i)) === slot || cache.cluster.alone
-    const declared = new Set(keys.map((key) => key.toString('latin1')))
-    return (args, i) => declared.has(args.text(i, 'latin1')) || cache.cluster.alone
+  #usable(keys: readonly Buffer[], { database, spansSlots }: ScriptUnit): Atomic['mayUse'] {
+    let slot: number | undefined
+    let declared: Set<string> | undefined
+    const isOwn = (args: Arguments, i: number): boolean => {
+      if (spansSlots) declared ??= new Set(keys.map((key) => key.toString('latin1')))
+      slot ??= slotIn(database, keys[0] ?? NO_BYTES)
+      return declared?.has(args.text(i, 'latin1')) ?? slotIn(database, args.buffer, args.start(i), args.end(i)) === slot
+    }
+    return (args, i) => isOwn(args, i) || this.#options.cache.cluster.alone
   }
 
   /** Executes a command of an atomic script. */
   #commandAtOnce(context: Context, args: Arguments, protocol: Protocol): Buffer {
     const atomic = context.atomic as Atomic
+    // The script has caught the error that should have ended its attempt.
+    if (atomic.attempt.isVoid) throw new ScriptStopped(NOT_LOCAL)
     if (!atomic.hasCalled && atomic.keyless === undefined && isSharded(context.session.database) && args.is(0, 'SCAN'))
       throw new ReplyError(`${atomic.mayRestart ? 'ERR' : OVER_LIMIT} ${SCANS_FIRST}`)
     atomic.hasCalled = true
@@ -212,10 +238,9 @@ export class RedisCalls {
     this.#command(context, args, this.#reply.open(protocol), (reply) => {
       result = reply
     })
-    const { repeats } = atomic
-    if (result !== null && repeats !== null && args.is(0, 'TIME')) {
-      repeats.times[repeats.timesRead] ??= Buffer.from(result)
-      return repeats.times[repeats.timesRead++] as Buffer
+    if (result !== null && atomic.attempt.isOnCopies && args.is(0, 'TIME')) {
+      atomic.times[atomic.timesRead] ??= Buffer.from(result)
+      return atomic.times[atomic.timesRead++] as Buffer
     }
     if (result !== null) return result
     // An atomic script cannot wait for other members. So a PUBLISH that is still in progress
@@ -227,14 +252,14 @@ export class RedisCalls {
   }
 
   /**
-   * Logs a refused command of a script. If the script may be attempted several times, the entry is
-   * deferred, so that only the last attempt is logged.
+   * Logs a refused command of a script. On working copies, the entry is deferred, so that only the
+   * last attempt is logged.
    */
   #reportRefusal({ session, atomic }: Pick<Context, 'session' | 'atomic'>, args: Arguments, error: string): void {
     const command = this.#options.table.find(args) ?? null
     const report = (): void => session.reportRefusal(command, error, 'call')
-    if (atomic?.repeats == null) report()
-    else atomic.repeats.effects.push({ run: report, totalBytes: bytesOf(atomic.repeats.effects) })
+    if (atomic?.attempt.isOnCopies) atomic.attempt.defer(report)
+    else if (!atomic?.attempt.isVoid) report()
   }
 
   /** Executes a command on keys for an atomic script. Most calls are of this kind. */
@@ -244,7 +269,13 @@ export class RedisCalls {
     const { writer } = this.#reply.open(protocol)
     try {
       admitCall(session, command, args, readOnly)
-      if (!atomic.hasDatabase && !mayUseKeys(atomic, command, args)) throw new ReplyError(NOT_LOCAL)
+      atomic.time.writes ||= command.writes
+      if (atomic.steps < Step.Other) atomic.steps |= INVALIDATION_STEPS.get(command.name) ?? Step.Other
+      if (!atomic.attempt.findsKeys && !atomic.hasDatabase && !mayUseKeys(atomic, command, args)) {
+        if (!atomic.wasConfined) this.#reportRefusal(context, args, NOT_LOCAL)
+        atomic.wasConfined = true
+        return NOT_LOCAL_REPLY
+      }
       executeCommand(command, args, atomic.execute, writer, session.cache)
     } catch (error) {
       writeCacheError(writer, error, this.#options.logger)
@@ -278,24 +309,36 @@ export class RedisCalls {
       if (action.kind === 'direct' || action.kind === 'container') {
         // Copy the arguments, because the command may use them after this call.
         const call = { args: args.copyAll(), session, cache: session.guardedCache, reply: writer }
+        if (command.writes && (atomic?.hasDatabase || cache.cluster.alone)) atomic?.attempt.settle()
         if (atomic?.hasDatabase && action.kind === 'direct' && action.runLocally !== undefined) {
           action.runLocally(call)
           finish()
         } else if (atomic !== null && command.writes && !cache.cluster.alone) throw new ReplyError(WAITS)
-        else if (atomic?.repeats != null && command.publishes) {
+        else if (atomic?.attempt.isRevocable && command.publishes) {
           checkChannel(args, 1, cache.limits)
-          const { effects } = atomic.repeats
-          const totalBytes = bytesOf(effects) + args.length(1) + args.length(2) + EFFECT_BYTES
-          if (totalBytes > MAX_EFFECTS_BYTES) throw new ReplyError(PUBLISHES_TOO_MUCH)
-          const once = { session, readOnly, atomic: { ...atomic, repeats: null } }
-          effects.push({ run: () => this.#command(once, call.args, new CommandReply(), () => {}), totalBytes })
-          writer.integer(0)
+          const kind = command.name === 'spublish' ? 'shard' : 'channel'
+          const receivers = cache.cluster.alone ? session.server.pubsub.receivers(args.bytes(1), kind) : 0
+          const publish = (): void => this.#publish(command, call)
+          if (!atomic.attempt.deferMessage(publish, args.length(1) + args.length(2)))
+            throw new ReplyError(PUBLISHES_TOO_MUCH)
+          if (atomic.keyless !== undefined) atomic.keyless.publishes = true
+          writer.integer(receivers)
           finish()
         } else if (runDirect(command, { ...call, mustNotWait: atomic !== null, isOfScript: true }, finish)) finish()
       } else (caller as SlicedCaller).send(command, args, reply, replied)
     } catch (error) {
       writeCacheError(writer, error, logger)
       finish()
+    }
+  }
+
+  /** Sends a message that a script has deferred. Nobody gets the reply. */
+  #publish(command: ResolvedCommand, call: Pick<Call, 'args' | 'session' | 'cache'>): void {
+    const { writer } = new CommandReply()
+    try {
+      runDirect(command, { ...call, reply: writer, mustNotWait: true, isOfScript: true }, () => {})
+    } catch (error) {
+      writeCacheError(writer, error, this.#options.logger)
     }
   }
 }
@@ -369,8 +412,10 @@ function mayUseKeys({ mayUse }: Atomic, command: ResolvedCommand, args: Argument
   return true
 }
 
-function bytesOf(effects: ScriptUnit['effects']): number {
-  return effects.at(-1)?.totalBytes ?? 0
+export function isInOneSlot(keys: readonly Buffer[], database: number): boolean {
+  return (
+    keys.length > 0 && keys.every((key, i) => i === 0 || slotIn(database, key) === slotIn(database, keys[0] as Buffer))
+  )
 }
 
 export function errorReply(text: string): Buffer {

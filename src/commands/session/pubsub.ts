@@ -115,6 +115,14 @@ export class PubSub {
     return this.#channels[kind].get(channel)?.size ?? 0
   }
 
+  /** Returns the number of receivers that a message would have now. */
+  receivers(channel: Buffer, kind: ChannelKind): number {
+    let count = this.subscribers(channel.toString('latin1'), kind)
+    for (const { bytes, receivers } of kind === 'channel' ? this.#patterns.values() : [])
+      if (matchesGlob(bytes, channel)) count += receivers.size
+    return count
+  }
+
   subscribe(channel: string, receiver: Receiver, kind: ChannelKind = 'channel'): void {
     const receivers = this.#channels[kind].get(channel)
     if (receivers === undefined) {

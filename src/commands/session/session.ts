@@ -7,6 +7,7 @@
  */
 
 import type { AccessControl, LoggedClient, User } from '../../access/index.ts'
+import type { Attempt } from '../../cache/attempt.ts'
 import type { Cache, Execute } from '../../cache/cache.ts'
 import type { AckMode, Requester } from '../../cache/operation.ts'
 import type { Chain } from '../../cache/requester.ts'
@@ -150,8 +151,8 @@ export interface ScriptUnit {
   readonly execute: Execute
   readonly database: number
   /**
-   * True if the request has keys in several slots. The script can then use only its declared keys,
-   * because only these are fetched from other members.
+   * True if the request has keys in several slots. A confined script can then use only its
+   * declared keys, because only these are locked.
    */
   readonly spansSlots: boolean
   readonly time: TimeBudget
@@ -159,17 +160,13 @@ export interface ScriptUnit {
   readonly mayRestart?: boolean
   /** Set for a script that declares no keys, and runs on locked copies of those that it uses. */
   readonly keyless?: KeylessRun | undefined
-  /**
-   * The deferred side effects of the script, such as PUBLISH. If the script is attempted several
-   * times, only the effects of the last attempt run, after its writes. In each element,
-   * `totalBytes` is the size of that effect plus all earlier ones.
-   */
-  readonly effects: { readonly run: () => void; readonly totalBytes: number }[]
+  readonly attempt: Attempt
 }
 
 /** What the last execution of a script without keys has done. */
 export interface KeylessRun {
   usesKeys: boolean
+  publishes: boolean
   /** True if it has called a command that asks all members, which an atomic script cannot do. */
   asksMembers: boolean
 }
@@ -182,8 +179,8 @@ export interface PreparedScript {
   readonly readOnly: boolean
   /** See `Script.listsKeys`. */
   readonly listsKeys: boolean
-  /** True if the script has no effect except for its commands on keys. */
-  readonly isRepeatable: boolean
+  /** True if the script has lately needed keys outside the one slot of its declared keys. */
+  readonly leavesSlot: boolean
   /** The size of the source. */
   readonly bytes: number
   /** Runs the script in an atomic unit, and returns its reply in RESP. */

@@ -25,6 +25,8 @@ export class Fence {
   #lastTickMs: number
   /** When the last pause of the event loop ended, in monotonic ms. */
   #resumedMs = Number.NEGATIVE_INFINITY
+  /** When the last script ended, in monotonic ms. */
+  #workedMs = Number.NEGATIVE_INFINITY
   #untilMs = 0
   #silent = false
   #silentSinceMs = 0
@@ -111,11 +113,19 @@ export class Fence {
     this.#lastTickMs += ms
   }
 
+  /**
+   * Called when a script ends. If it has caused a short stall, requests only wait for the fence, so
+   * that one client's slow script does not fail the writes of the others.
+   */
+  noteScript(): void {
+    this.#workedMs = this.#context.clock.now()
+  }
+
   #notice(nowMs: number): void {
     const stalledMs = nowMs - this.#lastTickMs
     if (stalledMs < STALL_MS) return
     this.#lastTickMs = nowMs
-    this.#resumedMs = nowMs
+    if (nowMs - this.#workedMs > AFTER_STALL_MS || stalledMs >= 2 * STALL_MS) this.#resumedMs = nowMs
     this.#raise(
       nowMs,
       stalledMs,

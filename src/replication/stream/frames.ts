@@ -180,6 +180,7 @@ export class FrameWriter {
    */
   #unitAt = 0
   #snapshotAt = 0
+  #markedAt = 0
 
   constructor() {
     this.reset()
@@ -270,6 +271,15 @@ export class FrameWriter {
     this.#unitAt = this.#begin(FrameType.Unit)
   }
 
+  mark(): void {
+    this.#markedAt = this.#writer.length
+  }
+
+  /** Removes the frames that were added to the open unit since `mark`. */
+  rewindUnit(): void {
+    this.#writer.truncate(Math.max(this.#markedAt, this.#unitAt))
+  }
+
   endUnit(): void {
     this.#end(this.#unitAt)
   }
@@ -351,6 +361,7 @@ export class FrameWriter {
     this.#changes.reset()
     this.#accesses.reset()
     this.#writer.claim(MESSAGE_HEADROOM + MESSAGE_HEADER_BYTES)
+    this.mark()
   }
 
   #termAndChecks(type: FrameType, term: Term, checks: readonly DigestCheck[], fresh?: boolean): void {

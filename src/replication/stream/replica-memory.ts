@@ -52,6 +52,8 @@ export class ReplicaMemory {
   #acknowledged: Growth = { bytes: 0, protectedBytes: 0 }
   #bytes = 0
   #protectedBytes = 0
+  #markedBytes = 0
+  #markedProtectedBytes = 0
 
   get freeBytes(): number {
     return this.#report.freeBytes - (this.#bytes - this.#acknowledged.bytes)
@@ -84,6 +86,17 @@ export class ReplicaMemory {
   add(bytes: number, isProtected: boolean = false): void {
     this.#bytes += bytes
     if (isProtected) this.#protectedBytes += bytes
+  }
+
+  mark(): void {
+    this.#markedBytes = this.#bytes
+    this.#markedProtectedBytes = this.#protectedBytes
+  }
+
+  /** Takes back the calls of `add` since `mark`. */
+  rewind(): void {
+    this.#bytes = this.#markedBytes
+    this.#protectedBytes = this.#markedProtectedBytes
   }
 
   reported(report: MemoryReport): void {

@@ -188,6 +188,8 @@ export class ReplicationSender {
    * in sync. The replica has these values now, so later writes to these keys can be sent as deltas.
    */
   readonly #sentWhole = new Set<string>()
+  /** Each function forgets a value that the open unit has sent whole since `mark`. */
+  readonly #sentWholeInUnit: (() => void)[] = []
   readonly largeValues = new LargeValues()
   /** Late while the stream is not open, and after a stall until all finished messages are sent. */
   readonly outlet: Outlet = new Outlet(STREAM_GRACE_MS, () => this.flush())
@@ -441,6 +443,7 @@ export class ReplicationSender {
     if (sent.has(name)) return true
     if (sent.size >= MAX_SENT_WHOLE) sent.clear()
     sent.add(name)
+    if (this.#unit.isOpen) this.#sentWholeInUnit.push(() => sent.delete(name))
     return false
   }
 
@@ -640,6 +643,21 @@ export class ReplicationSender {
     if (!this.#closed && this.#frames.bytes > 0) this.#finish()
   }
 
+  /** Notes the present position in an atomic unit, for `rewind`. */
+  mark(): void {
+    this.#frames.mark()
+    this.memory.mark()
+    if (this.#sentWholeInUnit.length > 0) this.#sentWholeInUnit.length = 0
+  }
+
+  /** Forgets the writes since `mark`. A unit that was too large still starts the stream over. */
+  rewind(): void {
+    if (this.#unitFrame !== 'open') return
+    this.#frames.rewindUnit()
+    this.memory.rewind()
+    for (const forget of this.#sentWholeInUnit) forget()
+  }
+
   #joinUnit(): void {
     if (this.#unitFrame === 'none') {
       this.#unitFrame = 'open'
@@ -654,6 +672,7 @@ export class ReplicationSender {
   readonly #endUnit = (): void => {
     const isTooLarge = this.#unitFrame === 'too large'
     this.#unitFrame = 'none'
+    if (this.#sentWholeInUnit.length > 0) this.#sentWholeInUnit.length = 0
     if (this.#closed) return
     if (isTooLarge) this.#dropBacklog()
     else {

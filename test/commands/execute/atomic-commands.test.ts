@@ -1,5 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { FINAL_ATTEMPT } from '../../../src/cache/attempt.ts'
 import type { Cache } from '../../../src/cache/cache.ts'
 import { AtomicCommands } from '../../../src/commands/execute/atomic-commands.ts'
 import { COMMANDS } from '../../../src/commands/table/command-list.ts'
@@ -21,7 +22,12 @@ test('a command that only a later release knows gets an error', () => {
     .block(Buffer.from('k'))
   const commands = new AtomicCommands(new CommandTable(COMMANDS), SILENT)
   const execute = (): never => assert.unreachable('it was executed') as never
-  const result = commands.serve(new ByteReader(request.toBuffer()), {} as Cache, 0, execute, execute)
+  const result = commands.serve(
+    new ByteReader(request.toBuffer()),
+    {} as Cache,
+    { execute, database: 0, spansSlots: false, attempt: FINAL_ATTEMPT },
+    execute,
+  )
   assert.match(result.toString('latin1', 5), /^-ERR unknown command 'NEWCOMMAND'/)
 })
 

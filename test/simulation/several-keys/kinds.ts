@@ -104,13 +104,18 @@ export class Commands {
     return ['XREAD', 'STREAMS', ...sample(this.#random, this.#streams, 2), '0', '0']
   }
 
-  script(keys: 'declared' | 'undeclared'): Command {
-    const name = pick<ScriptName>(this.#random, ['read', 'shift', 'take'])
+  /** The script declares at most this many of its keys. */
+  script(declared: number, name = pick<ScriptName>(this.#random, ['read', 'shift', 'take'])): Command {
     const words =
       name === 'take'
         ? [...sample(this.#random, this.#lists, 2), this.#counter, this.#amount()]
         : [...this.strings().slice(0, 2), this.#value()]
-    return ['EVAL', name, String(keys === 'declared' ? words.length - 1 : 0), ...words]
+    return ['EVAL', name, String(Math.min(declared, words.length - 1)), ...words]
+  }
+
+  /** A script that writes, and is then stopped at its memory limit. */
+  stoppedScript(): Command {
+    return this.script(randomBelow(this.#random, 3), 'stopped')
   }
 
   /** Two to four commands, of which at least two write. */
@@ -146,14 +151,18 @@ export const KINDS = {
   rename: ['command', (of) => [of.rename()]],
   lmove: ['command', (of) => [of.move()]],
   xread: ['command', (of) => [of.readStreams()]],
-  script: ['command', (of) => [of.script('declared')]],
-  'keyless-script': ['command', (of) => [of.script('undeclared')]],
+  script: ['command', (of) => [of.script(3)]],
+  'finding-script': ['command', (of) => [of.script(1)]],
+  'stopped-script': ['command', (of) => [of.stoppedScript()]],
+  'keyless-script': ['command', (of) => [of.script(0)]],
   'exec-get': ['multi', gets],
   'exec-read': ['multi', (of) => [of.read(), of.read(), of.read()]],
   'exec-write': ['multi', (of) => of.transaction()],
   'exec-xadd': ['multi', (of) => of.add()],
-  'exec-script': ['multi', (of) => [of.change(), of.script('declared'), of.set()]],
-  'exec-keyless-script': ['multi', (of) => [of.change(), of.script('undeclared'), of.set()]],
+  'exec-script': ['multi', (of) => [of.change(), of.script(3), of.set()]],
+  'exec-finding-script': ['multi', (of) => [of.change(), of.script(1), of.set()]],
+  'exec-stopped-script': ['multi', (of) => [of.change(), of.stoppedScript(), of.set()]],
+  'exec-keyless-script': ['multi', (of) => [of.change(), of.script(0), of.set()]],
   watch: ['watch', (of) => [of.get(), ...of.transaction()]],
   'post-set': ['/set', (of) => [of.pairs('MSET')]],
   'post-same': ['/set', (of) => [of.repeatedPairs]],
@@ -171,5 +180,6 @@ export const MIXES: readonly (readonly Kind[])[] = [
   ['xadd', 'exec-xadd', 'xread'],
   ['change', 'lmove', 'exec-write', 'post-exec-write', 'exec-read', 'watch', 'get'],
   ['change', 'set', 'script', 'keyless-script', 'exec-script', 'exec-keyless-script', 'exec-read', 'exec-get'],
+  ['change', 'mset', 'finding-script', 'exec-finding-script', 'stopped-script', 'exec-stopped-script', 'exec-read'],
   Object.keys(KINDS) as Kind[],
 ]

@@ -53,6 +53,38 @@ export const SEVERAL_KEYS_MUTANTS: Readonly<Record<string, Mutant>> = {
     seed: 1,
     severalKeys: { fault: 'none', kinds: 'exec-keyless-script,exec-read,exec-get' },
   },
+  'attempt-not-undone': {
+    consequence: 'a script that finds a further key executes its first writes twice',
+    rewrites: [
+      {
+        file: 'cache/execute/direct-attempt.ts',
+        find: 'if (this.isVoid || this.isCancelled) store',
+        replace: 'if (this.isCancelled) store',
+      },
+    ],
+    file: 'further-keys.test.ts',
+    test: 'exactly once',
+  },
+  'stopped-script-not-undone': {
+    consequence: 'a stopped script leaves half of its writes',
+    rewrites: [
+      { file: 'cache/attempt.ts', find: 'return this.isCancelled', replace: 'return (this.isCancelled = false)' },
+    ],
+    seed: 1,
+    severalKeys: { fault: 'none', kinds: 'stopped-script,exec-stopped-script,exec-get' },
+  },
+  'undone-writes-replicated': {
+    consequence: 'a replica keeps the writes of a stopped script',
+    rewrites: [{ file: 'replication/stream/sender.ts', find: 'this.#frames.rewindUnit()', replace: '' }],
+    file: 'stopped-scripts.test.ts',
+    test: 'leaves no trace',
+  },
+  'undone-writes-logged': {
+    consequence: 'a restart brings back the writes of a stopped script',
+    rewrites: [{ file: 'persistence/disk-log.ts', find: 'this.#batch.rewind()', replace: '' }],
+    file: 'stopped-scripts.test.ts',
+    test: 'restart',
+  },
   'locks-all-shared': {
     consequence: 'two writes of the same keys leave a mix of both',
     rewrites: [

@@ -5,12 +5,13 @@ import type { Connection, HttpResponse } from './service.ts'
 
 export type Result =
   | { readonly outcome: 'done'; readonly replies: readonly Reply[] }
-  /** An `EXEC` whose watched key has changed. */
+  /** An `EXEC` whose watched key has changed, or a request whose script was stopped. */
   | { readonly outcome: 'aborted' }
   | { readonly outcome: 'refused' | 'unknown'; readonly error: string }
 
 /** The errors that promise that nothing was written (docs/reference/errors.md). */
 const REFUSAL = /^-(TRYAGAIN|NOREPLICAS|CLUSTERDOWN|EXECABORT) /
+const STOPPED = /^-(OVERLIMIT a script was stopped|ERR .*not enough memory)/
 const UNAVAILABLE = 503
 const CLOSED: Result = { outcome: 'unknown', error: 'the connection was closed' }
 
@@ -63,6 +64,7 @@ function resultOf(commands: readonly Command[], replies: readonly Reply[]): Resu
 }
 
 function failure(replies: readonly string[]): Result {
+  if (replies.length === 1 && STOPPED.test(replies[0] as string)) return { outcome: 'aborted' }
   return { outcome: replies.every((reply) => REFUSAL.test(reply)) ? 'refused' : 'unknown', error: replies.join(', ') }
 }
 

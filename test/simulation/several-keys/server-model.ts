@@ -17,8 +17,9 @@ interface Script {
   readonly run: (call: Call, keys: readonly [string, string, string], argument: string) => Reply
 }
 
-/** A script has one argument. Without declared keys, the names of its keys come before it. */
-const PROLOGUE = 'local K, A, call = #KEYS > 0 and KEYS or ARGV, ARGV[#ARGV], redis.call '
+/** A script has one argument. The names of the keys that it does not declare come before it. */
+const PROLOGUE = `local K, A, call = {unpack(KEYS)}, ARGV[#ARGV], redis.call
+  for i = 1, #ARGV - 1 do K[#K + 1] = ARGV[i] end `
 
 export const SCRIPTS = {
   read: {
@@ -41,6 +42,10 @@ export const SCRIPTS = {
       if (item !== null) call('RPUSH', to, String(item))
       return [item, call('INCRBY', counter, amount)]
     },
+  },
+  stopped: {
+    lua: `${PROLOGUE}call('SET', K[1], A) call('DEL', K[2]) return string.rep('x', 2^30)`,
+    run: () => null,
   },
 } as const satisfies Record<string, Script>
 export type ScriptName = keyof typeof SCRIPTS

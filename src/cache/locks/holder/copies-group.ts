@@ -9,7 +9,7 @@
  * collections stay at their primaries. The primaries execute commands on them speculatively, and
  * the requests are executed again with the results (`remote-collection.ts`).
  *
- * A script that declares no keys finds them by running. The keys that it has used are locked in
+ * A script finds the keys that it has not declared by running. These keys are locked in
  * addition, and it is executed again. If such a lock is refused, the group starts again with all
  * keys that it knows.
  *
@@ -19,6 +19,7 @@ import { CallKind, type RecordedCall } from '../../../generated/peer.ts'
 import type { ValueOf } from '../../../lib/protobuf.ts'
 import { CacheError } from '../../../model/errors.ts'
 import { slotOf } from '../../../model/slot.ts'
+import { AttemptOnCopies } from '../../attempt.ts'
 import { unchangedError } from '../../execute/executor.ts'
 import { AckMode } from '../../operation.ts'
 import {
@@ -70,7 +71,7 @@ export class CopiesGroup extends GroupRun<CopiesShare> implements Writer<CopiesS
     super(uses, group, ended, (name) => new CopiesShare(name))
     this.#jobs = [...group.jobs]
     this.#entries = new LockedEntries(uses.context.store)
-    this.#operations = new LockedRunner(this.#entries, uses.context, group.jobs[0]?.request.finding !== undefined)
+    this.#operations = new LockedRunner(this.#entries, uses.context)
   }
 
   start(): void {
@@ -97,7 +98,15 @@ export class CopiesGroup extends GroupRun<CopiesShare> implements Writer<CopiesS
 
   readonly #askForLock: AskForLock<CopiesShare> = (share, waitMs, locked) => {
     const keys = [...share.wanted.values()]
-    const request = { id: this.holder.id, waitMs, ack: this.ack, keys, ...(!this.writes && { isReadOnly: true }) }
+    const hasScripts = this.#jobs.every(({ request }) => request.findsKeys)
+    const request = {
+      id: this.holder.id,
+      waitMs,
+      ack: this.ack,
+      keys,
+      ...(!this.writes && { isReadOnly: true }),
+      ...(hasScripts && { takesRemoteStrings: true }),
+    }
     const call = share.status === 'locked' ? EXTEND_LOCK : LOCK
     share.wanted.clear()
     this.uses.primaries.calls.call(share.name, call, request, lockTimeoutMs(waitMs), (_failure, reply) => {
@@ -125,8 +134,8 @@ export class CopiesGroup extends GroupRun<CopiesShare> implements Writer<CopiesS
     const { predicted } = entries
     const isComplete = entries.unlockedKeys.size === 0 && predicted.length === 0
     if (first === undefined) this.end()
-    else if (entries.hasTooManyKeys) this.#fail(tooManyKeys())
-    else if (isComplete && this.#jobs.some(({ request }) => request.finding?.isCancelled())) this.#fail(null)
+    else if (isComplete && entries.hasTooManyKeys) this.#fail(tooManyKeys())
+    else if (isComplete && this.#jobs.some(({ attempt }) => attempt?.isCancelled)) this.#fail(null)
     // A second attempt would be just as slow.
     else if (!this.holder.isIntact && clock.now() - startedMs > LOCK_MS / 2) this.#fail(tooSlow())
     else if (!this.holder.isIntact) this.retry()
@@ -153,8 +162,9 @@ export class CopiesGroup extends GroupRun<CopiesShare> implements Writer<CopiesS
       }
       const known = entries.unlockedKeys.size
       job.timing?.enter('execute', nowMs)
-      entries.beginTransaction()
-      job.request.run(this.#operations)
+      job.attempt = new AttemptOnCopies(job.request.findsKeys === true)
+      entries.beginTransaction(job.attempt)
+      job.request.run(this.#operations, job.attempt)
       job.timing?.enter(this.ack === AckMode.Local ? 'forward' : 'replicate')
       if (entries.unlockedKeys.size > known) job.keys.push(...entries.unlockedKeys.values().drop(known))
     }
@@ -218,8 +228,8 @@ export class CopiesGroup extends GroupRun<CopiesShare> implements Writer<CopiesS
       share.bytes = bytesOf(share.written)
     }
     // All sizes are checked first, because no message may fail after another one was sent. A script
-    // that finds its keys may have fetched more than any one lock returns, so its total counts.
-    const isFinding = this.#jobs[0]?.request.finding !== undefined
+    // that has found keys may have fetched more than any one lock returns, so its total counts.
+    const isFinding = this.#jobs.some(({ keys, request }) => keys.length > request.keys.length && request.findsKeys)
     const maxBytes = Math.min(
       isFinding ? MAX_LOCKED_BYTES + this.uses.context.limits.maxValueBytes : Number.POSITIVE_INFINITY,
       MAX_WRITTEN_BYTES,

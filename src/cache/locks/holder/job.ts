@@ -2,6 +2,7 @@
 import { afterPartialEffect, type CacheError } from '../../../model/errors.ts'
 import { slotOf } from '../../../model/slot.ts'
 import type { Timing } from '../../../model/timing.ts'
+import type { Attempt } from '../../attempt.ts'
 import { worstOf } from '../../many-operations.ts'
 import { AckMode } from '../../operation.ts'
 import { isAbandoned } from '../../requester.ts'
@@ -43,6 +44,8 @@ export class Job {
   /** True once the job has its response. It is not executed any more. */
   isAnswered = false
   error: CacheError | null = null
+  /** The latest attempt on working copies. */
+  attempt: Attempt | null = null
   readonly #onAnswer: (job: Job) => void
   #openParts = 0
   #hasResult = false
@@ -62,8 +65,7 @@ export class Job {
 
   /** Only jobs of one kind form a group. Reads can start again after any failure, writes cannot. */
   get kind(): number {
-    const way = this.parts !== null ? 0 : this.request.finding === undefined ? 1 : 2
-    return way + 4 * Number(this.request.writes) + 8 * this.ack
+    return Number(this.parts === null) + 4 * Number(this.request.writes) + 8 * this.ack
   }
 
   /** The slot of each part, or else of each key. */
@@ -118,6 +120,7 @@ export class Job {
     if (chain?.last === this) chain.last = null
     this.#onAnswer(this)
     request.timing?.enter('execute')
+    if (error?.row.touched !== 'no') this.attempt?.runEffects()
     request.done(error !== null && request.writes && this.#hasResult ? afterPartialEffect(error) : error)
   }
 }

@@ -3,7 +3,7 @@
  *
  * `LockedEntries` takes the place of the store and of replication for an `OperationRunner`: reads
  * find the entries that the primaries have sent, and writes stay here until the primaries get them
- * with the release of their locks. Only locked keys can be used. A script that declares none sees
+ * with the release of their locks. Only locked keys can be used. A script sees
  * any other key as missing, and is executed again once that key is locked too. A large collection
  * stays at its primary and is represented here by a placeholder (`remote-collection.ts`). Writes to
  * it are recorded as deltas. A transaction with placeholders is executed several times. Each
@@ -19,11 +19,12 @@ import { isPatch, patchedCopy } from '../../../model/patch.ts'
 import { slotOf } from '../../../model/slot.ts'
 import type { Version } from '../../../model/version.ts'
 import type { EntryInfo, Store } from '../../../store/index.ts'
+import { type Attempt, FINAL_ATTEMPT, NOT_LOCKED } from '../../attempt.ts'
 import type { Context } from '../../context.ts'
 import type { Writes } from '../../execute/key-writer.ts'
 import { OperationRunner } from '../../execute/operation-runner.ts'
-import { Flag, Op, type Operation, type Outcome, operationRow, Result } from '../../operation.ts'
-import { LOCK_MS, MAX_BLIND_OPERATIONS, MAX_LOCKED_KEYS } from '../../options.ts'
+import { Condition, Flag, Op, type Operation, type Outcome, operationRow, Result } from '../../operation.ts'
+import { LOCK_MS, MAX_BLIND_OPERATIONS, MAX_LOCKED_KEYS, MIN_FOUND_KEYS } from '../../options.ts'
 import type { Locked, LockedWrite } from '../../remote/lock-calls.ts'
 import { keysOf } from '../../remote/remote-request.ts'
 import { RemoteCollection, RemoteCommands } from './remote-collection.ts'
@@ -92,8 +93,10 @@ export class LockedEntries
   /** The operations on `unlockedKeys` since the current execution last found a key. */
   #blindOperations = 0
   #hasLeases = false
-  /** If set, returns the entries of a further key during an execution, or `null` if it cannot. */
-  fetch: ((key: Buffer) => Locked | null) | null = null
+  /** True if the current execution has needed more keys than may be locked. */
+  hasTooManyKeys = false
+  /** The attempt of the running transaction. */
+  attempt: Attempt = FINAL_ATTEMPT
   /** The time against which the transaction's current execution checks expiry, in ms since 1970. */
   nowMs = 0
 
@@ -172,6 +175,7 @@ export class LockedEntries
     this.idleKeys = []
     this.unlockedKeys.clear()
     this.#blindOperations = 0
+    this.hasTooManyKeys = false
     this.commands.beginRound()
     for (const collection of this.#remote.values()) collection.beginRound()
     for (const [name, entry] of this.#locked) {
@@ -181,7 +185,8 @@ export class LockedEntries
   }
 
   /** Starts the next transaction of a group. */
-  beginTransaction(): void {
+  beginTransaction(attempt: Attempt): void {
+    this.attempt = attempt
     // The entries are copied, because a later transaction may change a collection in place.
     for (const write of [...this.#written.values()].flat())
       this.#earlier.push(isCollection(write.entry.kind) ? { ...write, entry: write.entry.copy() } : write)
@@ -192,36 +197,27 @@ export class LockedEntries
     return this.#keys.has(key.toString('latin1', keyStart, keyEnd))
   }
 
-  /** Whether the locked keys and `unlockedKeys` are more than a transaction may have. */
-  get hasTooManyKeys(): boolean {
-    return this.#keys.size + this.unlockedKeys.size > MAX_LOCKED_KEYS
-  }
-
   /**
-   * Adds the keys of an operation to `unlockedKeys`, unless they are locked. Throws if the
-   * execution should end: it has too many keys, or may be in a loop that a key which seems missing
-   * cannot end.
+   * Adds the keys of an operation to `unlockedKeys`, unless they are locked. Throws if the attempt
+   * should end: it has found enough keys, or may be in a loop that a key which seems missing cannot
+   * end.
    */
   noteKeys(operation: Operation): void {
+    const { attempt, unlockedKeys } = this
+    const locked = this.#keys.size
     for (const key of keysOf(operation)) {
       const name = key.toString('latin1')
-      if (this.#keys.has(name) || this.#fetchNow(key)) continue
-      if (this.unlockedKeys.has(name)) this.#blindOperations++
-      else {
-        this.unlockedKeys.set(name, Buffer.from(key))
+      if (this.#keys.has(name)) continue
+      if (unlockedKeys.has(name)) attempt.isVoid ||= ++this.#blindOperations > MAX_BLIND_OPERATIONS
+      else if (unlockedKeys.size >= Math.min(MAX_LOCKED_KEYS - locked, Math.max(MIN_FOUND_KEYS, 3 * locked))) {
+        this.hasTooManyKeys = unlockedKeys.size === 0
+        attempt.isVoid = true
+      } else {
+        unlockedKeys.set(name, Buffer.from(key))
         this.#blindOperations = 0
       }
     }
-    if (this.hasTooManyKeys) throw tooManyKeys()
-    if (this.#blindOperations > MAX_BLIND_OPERATIONS) throw new CacheError('TRY_AGAIN', 'the key is not locked yet')
-  }
-
-  #fetchNow(key: Buffer): boolean {
-    const locked = this.fetch?.(key) ?? null
-    if (locked === null) return false
-    this.addLocked(locked, [key])
-    for (const entry of [...locked.entries, ...locked.leases]) this.#entries.set(nameOf(entry), entry.copy())
-    return true
+    if (attempt.isVoid) throw NOT_LOCKED
   }
 
   /**
@@ -229,6 +225,7 @@ export class LockedEntries
    * object that represents that collection.
    */
   remoteAt({ key, keyStart, keyEnd }: Operation): RemoteCollection | undefined {
+    if (this.#remote.size === 0) return undefined
     return this.commands.collections.get(this.#entries.get(key.toString('latin1', keyStart, keyEnd))?.value ?? NO_BYTES)
   }
 
@@ -305,26 +302,25 @@ export class LockedEntries
 
 /**
  * Executes operations on locked entries. Throws `CROSS_SLOT` for a key that was not declared,
- * unless the transaction `findsKeys`.
+ * unless the attempt `findsKeys`.
  */
 export class LockedRunner extends OperationRunner {
   readonly #entries: LockedEntries
-  readonly #findsKeys: boolean
 
-  constructor(entries: LockedEntries, { hybrid, name, limits }: Context, findsKeys: boolean) {
+  constructor(entries: LockedEntries, { hybrid, name, limits }: Context) {
     super(entries, entries, hybrid, name, limits.maxValueBytes, undefined, entries.commands)
     this.#entries = entries
-    this.#findsKeys = findsKeys
   }
 
   override run(operation: Operation, slot: number): Outcome {
-    if (this.#findsKeys) this.#entries.noteKeys(operation)
+    if (this.#entries.attempt.findsKeys) this.#entries.noteKeys(operation)
     else if (!this.#entries.isDeclared(operation))
       throw new CacheError('CROSS_SLOT', 'a transaction over several slots can only use the keys that it names')
-    const remote = needsItems(operation) ? this.#entries.remoteAt(operation) : undefined
-    if (remote === undefined) return Object.assign(super.run(operation, slot), { nowMs: this.nowMs() })
+    const remote = this.#entries.remoteAt(operation)
+    if (remote === undefined || !needsValue(operation, remote.entry))
+      return Object.assign(super.run(operation, slot), { nowMs: this.nowMs() })
     remote.needValue()
-    // The operation needs the whole collection, which is still at its primary. The collection will
+    // The operation needs the whole value, which is still at its primary. The value will
     // be fetched before the transaction is executed again. Until then, answer as if the key did not
     // exist.
     return new Result()
@@ -342,8 +338,9 @@ export function tooManyKeys(): CacheError {
   )
 }
 
-/** Whether the operation returns or copies a whole collection. */
-function needsItems({ code, flags }: Operation): boolean {
+/** Whether the operation needs the whole value of the entry. */
+function needsValue({ code, flags, condition }: Operation, { kind }: Entry): boolean {
+  if (!isCollection(kind)) return code !== Op.Delete || condition !== Condition.Always || (flags & Flag.WantOld) !== 0
   if (operationRow(code)?.twoKeys) return true
   return code === Op.Get && (flags & (Flag.AnyType | Flag.NoValue)) === Flag.AnyType
 }

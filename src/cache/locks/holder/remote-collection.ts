@@ -12,6 +12,8 @@
  * on a local copy of the collection. The collection is therefore fetched once the commands and
  * results of all rounds are as large as the collection. That at most doubles the cost (the ski
  * rental problem).
+ *
+ * A string can stay at its primary too. It is fetched for every operation but a deletion.
  */
 import { CommandRunner, isRandomCommand, isSameCommand, type SpeculatedCommand } from '../../../collections/index.ts'
 import type { Entry } from '../../../model/entry.ts'

@@ -7,7 +7,8 @@
  * check, because the holder has checked all primaries.
  *
  * Large collections are not sent. The primary executes commands on them speculatively, and the
- * holder sends their changes as deltas.
+ * holder sends their changes as deltas. A script with many values gets them only on demand, because
+ * it often just deletes them.
  */
 
 import { MAX_COLLECTION_BYTES, SpeculativeRunner } from '../../../collections/index.ts'
@@ -23,7 +24,14 @@ import type { Context } from '../../context.ts'
 import { unchangedError } from '../../execute/executor.ts'
 import type { Write, WriteGate } from '../../execute/write-gate.ts'
 import type { AckMode } from '../../operation.ts'
-import { MAX_COPIED_COLLECTION_BYTES, MAX_LOCKED_BYTES, MAX_LOCKED_KEYS, MAX_WRITTEN_BYTES } from '../../options.ts'
+import {
+  EAGER_COPIES_BYTES,
+  MAX_COPIED_COLLECTION_BYTES,
+  MAX_LOCKED_BYTES,
+  MAX_LOCKED_KEYS,
+  MAX_WRITTEN_BYTES,
+  MIN_REMOTE_BYTES,
+} from '../../options.ts'
 import type { Reply } from '../../remote/call-codecs.ts'
 import {
   EXTEND_LOCK,
@@ -87,7 +95,10 @@ export class CopyServer {
     )
   }
 
-  #lock({ id, waitMs, ack, keys, isReadOnly }: LockCall, respond: (reply: LockResponse) => void): void {
+  #lock(
+    { id, waitMs, ack, keys, isReadOnly, takesRemoteStrings }: LockCall,
+    respond: (reply: LockResponse) => void,
+  ): void {
     if (keys.length > MAX_LOCKED_KEYS) {
       respond('refused')
       return
@@ -95,7 +106,7 @@ export class CopyServer {
     const slots = [...new Set(keys.map((key) => slotOf(key)))]
     const write = isReadOnly ? null : { slots, bytes: 0, ack: ack as AckMode, changedKeys: () => keys }
     const locked = (lock: Lock | 'refused' | CacheError): void =>
-      respond(lock === 'refused' || lock instanceof CacheError ? lock : this.entriesOf(lock, keys))
+      respond(lock === 'refused' || lock instanceof CacheError ? lock : this.#entriesOf(lock, keys, takesRemoteStrings))
     this.#locks.acquire({ id, slots, ...claimOf(write !== null, keys), waitMs, write, respond: locked })
   }
 
@@ -106,8 +117,8 @@ export class CopyServer {
   }
 
   /** Returns working copies of the keys. If they are too large, releases the lock instead. */
-  entriesOf(lock: LockedSlots, keys: readonly Buffer[]): Locked | CacheError {
-    const { limits, ownership, store } = this.#context
+  #entriesOf(lock: LockedSlots, keys: readonly Buffer[], takesRemoteStrings: boolean = false): Locked | CacheError {
+    const { hybrid, limits, ownership, store } = this.#context
     // The locked entries are returned in a single message. So their size is also capped by
     // `MAX_WRITTEN_BYTES`, the limit for the single message that carries the commit.
     const maxBytes = Math.min(MAX_LOCKED_BYTES + 2 * limits.maxValueBytes, MAX_WRITTEN_BYTES)
@@ -118,7 +129,8 @@ export class CopyServer {
     const copyOf = (key: Buffer): Entry[] => {
       if (!store.peek(key, 0, key.length, found)) return []
       const valueBytes = found.valueEnd - found.valueStart
-      if (isCollection(found.kind) && valueBytes > MAX_COPIED_COLLECTION_BYTES) {
+      const isBulk = takesRemoteStrings && bytes > EAGER_COPIES_BYTES && valueBytes > MIN_REMOTE_BYTES
+      if (isBulk || (isCollection(found.kind) && valueBytes > MAX_COPIED_COLLECTION_BYTES)) {
         remote.push({ entry: found.copy(false).copyTags(found), bytes: valueBytes })
         return []
       }
@@ -126,6 +138,8 @@ export class CopyServer {
       return bytes > maxBytes ? [] : [found.copy()]
     }
     const entries = keys.flatMap(copyOf)
+    // The holder reads copies, so eviction would otherwise take a hot key for an idle one.
+    for (const key of keys) store.touch(key, 0, key.length, hybrid.physicalMs())
     // Send the stampede leases of the keys too, because the transaction's writes check and end
     // these leases.
     const leases = keys.flatMap((key) => (store.mayHaveLeases(slotOf(key)) ? copyOf(leaseKey(key)) : []))
@@ -150,13 +164,13 @@ export class CopyServer {
     return budget.share(() => {
       for (const { key, earlier, commands, ...version } of speculations) {
         if (leftBytes <= 0) break
-        const found = this.#collectionOf(key, version)
+        const found = commands.length === 0 ? this.#entryOf(key, version) : this.#collectionOf(key, version)
         if (found === null) return 'refused'
         if (commands.length === 0) {
           const value = found.valueBytes()
           leftBytes -= value.length
           lock.fetchedBytes += value.length
-          if (lock.fetchedBytes > MAX_COLLECTION_BYTES) return tooLarge('collections', MAX_COLLECTION_BYTES)
+          if (lock.fetchedBytes > MAX_COLLECTION_BYTES) return tooLarge('values', MAX_COLLECTION_BYTES)
           responses.push({ value: Buffer.from(value), speculated: [] })
           continue
         }
@@ -169,13 +183,18 @@ export class CopyServer {
   }
 
   /**
-   * Returns the stored collection if it still has this version, else `null`. It may be gone,
+   * Returns the stored entry if it still has this version, else `null`. It may be gone,
    * because a lock prevents neither eviction nor invalidation.
    */
-  #collectionOf(key: Buffer, version: Version): Entry | null {
+  #entryOf(key: Buffer, version: Version): Entry | null {
     const found = this.#found
     const isSame = this.#context.store.peek(key, 0, key.length, found) && compareVersions(found, version) === 0
-    return isSame && isCollection(found.kind) && found.valueEnd > found.valueStart ? found : null
+    return isSame && found.valueEnd > found.valueStart ? found : null
+  }
+
+  #collectionOf(key: Buffer, version: Version): Entry | null {
+    const found = this.#entryOf(key, version)
+    return found !== null && isCollection(found.kind) ? found : null
   }
 
   /**

@@ -11,6 +11,7 @@ import { ALL_PARTS } from '../../../model/commit-marks.ts'
 import { Entry } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
 import type { Term } from '../../../placement/index.ts'
+import { FINAL_ATTEMPT } from '../../attempt.ts'
 import type { AtomicHandler, Execute } from '../../cache.ts'
 import type { Context } from '../../context.ts'
 import type { Write, WriteGate } from '../../execute/write-gate.ts'
@@ -199,7 +200,9 @@ export class PartRunner {
       }
       const execute = noTouch || refusesValues ? adapted : plain
       // Only a script that is sent by itself can pause, so the handler's result is no promise.
-      result = isOperations ? executeOperations(body, execute) : (handler(body, NO_KEYS, execute, 0) as Buffer)
+      result = isOperations
+        ? executeOperations(body, execute)
+        : (handler(body, NO_KEYS, execute, 0, FINAL_ATTEMPT) as Buffer)
     })
     return result
   }

@@ -1,5 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { FINAL_ATTEMPT } from '../../../../src/cache/attempt.ts'
 import { LockedEntries } from '../../../../src/cache/locks/holder/locked-entries.ts'
 import { Entry } from '../../../../src/model/entry.ts'
 import { ValueKind } from '../../../../src/model/item.ts'
@@ -13,7 +14,7 @@ test('each transaction of a group commits its own write, although a later one ed
   const entry = new Entry().setKey(key).setValue(Buffer.from('first'))
   entry.kind = ValueKind.List
   entries.write(entry, 0)
-  entries.beginTransaction()
+  entries.beginTransaction(FINAL_ATTEMPT)
   assert.ok(entries.peek(key, 0, key.length, entry))
   entry.valueBytes().write('later')
   entries.write(entry, 0)

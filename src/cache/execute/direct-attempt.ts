@@ -1,0 +1,97 @@
+/**
+ * Direct attempt: runs a script on the store of its primary, and takes its writes back if it is
+ * cancelled or meets a key that it may not use now (`store/undo.ts`).
+ */
+import { slotOf } from '../../model/slot.ts'
+import { Attempt, NOT_LOCKED } from '../attempt.ts'
+import type { Context } from '../context.ts'
+import { claimOf, type LockedKeys } from '../locks/primary/locked-keys.ts'
+import { type Operation, operationRow } from '../operation.ts'
+import { MAX_UNDO_BESIDE_LOCKS_BYTES } from '../options.ts'
+import { keysOf } from '../remote/remote-request.ts'
+
+/** Why an attempt was void: it has needed a key of another slot, or a locked one. */
+export type Obstacle = 'other slot' | 'lock'
+
+export interface DirectScope {
+  /** The slots that may be used. `null`: all, or the script keeps to its slots by itself. */
+  readonly slots: ReadonlySet<number> | null
+  /** Set if other keys of the slot are locked. */
+  readonly locks: { readonly keys: LockedKeys; readonly writes: boolean } | null
+  readonly findsKeys: boolean
+}
+
+export class DirectAttempt extends Attempt {
+  obstacle: Obstacle | null = null
+  readonly #context: Pick<Context, 'store' | 'hybrid'>
+  readonly #scope: DirectScope
+
+  constructor(context: Pick<Context, 'store' | 'hybrid'>, scope: DirectScope) {
+    super()
+    this.#context = context
+    this.#scope = scope
+    this.findsKeys = scope.findsKeys
+  }
+
+  /** Call this within the atomic unit, and `end` before the unit ends. */
+  begin(): void {
+    this.effects = []
+    this.#context.store.undo.begin()
+  }
+
+  override get isRevocable(): boolean {
+    return super.isRevocable && this.#context.store.undo.canRevert
+  }
+
+  /** Throws if the operation may not be executed. */
+  check(operation: Operation): void {
+    const { slots, locks } = this.#scope
+    const { undo } = this.#context.store
+    if (slots !== null && !isIn(operation, slots)) this.#stop('other slot')
+    if (locks !== null) {
+      const keys = keysOf(operation)
+      const isLocked = locks.keys.conflicts(claimOf(locks.writes, keys), [slotOf(keys[0] as Buffer)])
+      if (isLocked || (undo.bytes > MAX_UNDO_BESIDE_LOCKS_BYTES && this.isRevocable)) this.#stop('lock')
+    }
+    if (this.isVoid) throw NOT_LOCKED
+  }
+
+  override settle(): boolean {
+    if (this.effects === null) return true
+    if (this.#scope.locks !== null) this.#stop('lock')
+    if (this.isVoid || this.isCancelled) return false
+    this.findsKeys &&= this.#scope.slots === null
+    this.#context.store.undo.keep()
+    this.runEffects()
+    return true
+  }
+
+  /** Call this after each operation. Ends the search for keys once nothing can be undone. */
+  noteSize(): void {
+    if (this.effects !== null && !this.isRevocable && this.#scope.locks === null) this.settle()
+  }
+
+  end(): void {
+    const { store, hybrid } = this.#context
+    if (this.effects === null) return
+    if (this.isVoid || this.isCancelled) store.undo.revert(hybrid.physicalMs())
+    else {
+      store.undo.keep()
+      this.runEffects()
+    }
+  }
+
+  #stop(obstacle: Obstacle): never {
+    if (this.isRevocable) {
+      this.obstacle ??= obstacle
+      this.isVoid = true
+    }
+    throw NOT_LOCKED
+  }
+}
+
+function isIn(operation: Operation, slots: ReadonlySet<number>): boolean {
+  const { code, key, keyStart, keyEnd, value, valueStart, valueEnd } = operation
+  if (!slots.has(slotOf(key, keyStart, keyEnd))) return false
+  return !operationRow(code)?.twoKeys || slots.has(slotOf(value, valueStart, valueEnd))
+}

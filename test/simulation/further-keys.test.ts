@@ -1,0 +1,115 @@
+/** A script may use keys that it has not declared. */
+import '../support/few-slots.ts'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { MAX_LOCKED_KEYS } from '../../src/cache/options.ts'
+import { multi, TransactionScene } from '../support/transaction-scene.ts'
+
+const test = suite('simulation: further keys of scripts')
+
+let scripts = 0
+/** Each script is new to the members, so that they cannot know what it needs. */
+const script = (code: string, keys: string[], ...args: string[]): string[] => [
+  'EVAL',
+  `-- ${scripts++}\n${code}`,
+  String(keys.length),
+  ...keys,
+  ...args,
+]
+
+test('a script that finds a further key runs and publishes exactly once', () => {
+  const scene = new TransactionScene('cache')
+  const [own, other] = [scene.keyAt(scene.members[0]), scene.keyAt(scene.members[1])]
+  let messages = 0
+  scene.members[2].node.cache.cluster.subscribe(() => ++messages)
+  const code =
+    "redis.call('INCR', KEYS[1]) redis.call('PUBLISH', 'news', 'x') redis.pcall('INCR', ARGV[1]) return redis.call('GET', KEYS[1])"
+  let calls = 0
+  for (const via of scene.members) {
+    assert.is(scene.last(via, script(code, [own], other)), `$1 ${++calls}`)
+    assert.is(scene.last(via, `WATCH ${own}`, ...multi(script(code, [own], other))), `*1 $1 ${++calls}`)
+  }
+  scene.run.clock.advance(100)
+  assert.equal([scene.last(scene.members[0], `GET ${other}`), messages], [`$1 ${calls}`, calls])
+  scene.run.close()
+})
+
+test('a pipeline keeps its order around a script that finds a further key', () => {
+  const scene = new TransactionScene('cache')
+  const [own, other] = [scene.keyAt(scene.members[0]), scene.keyAt(scene.members[1])]
+  const code = "if ARGV[2] then redis.call('APPEND', ARGV[1], 's') end return redis.call('APPEND', KEYS[1], 's')"
+  for (const via of scene.members) {
+    const around = (one: string[]): string =>
+      scene.last(via, `MSET ${own} a ${other} a`, one, `APPEND ${own} b`, `APPEND ${other} b`, `MGET ${own} ${other}`)
+    assert.is(around(script(code, [own], other, 'yes')), '*2 $3 asb $3 asb')
+    // This script has kept to its slot so far, so only the commands on that slot wait for it.
+    const known = script(code, [own], other)
+    scene.last(via, known)
+    assert.match(around([...known, 'yes']), /^\*2 \$3 asb /)
+    assert.is(around([...known, 'yes']), '*2 $3 asb $3 asb')
+  }
+  scene.run.close()
+})
+
+test('a script may delete more values than copies could hold, and still read some', () => {
+  const scene = new TransactionScene('cache')
+  const [via] = scene.members
+  const keys = Array.from({ length: 400 }, (_, i) => `page${i}`)
+  for (const key of keys) scene.last(via, `SETRANGE ${key} 99999 x`, `ZADD tag 0 ${key}`)
+  const code = `local last = redis.call('GET', KEYS[#KEYS])
+    for i = 1, #KEYS do redis.call('DEL', KEYS[i]) redis.call('ZREM', ARGV[1], KEYS[i]) end return #last`
+  assert.equal([scene.last(via, script(code, keys, 'tag')), scene.last(via, 'DBSIZE')], [':100000', ':0'])
+  scene.run.close()
+})
+
+test('beyond the limit, a further key gets an error that the script can catch', () => {
+  const scene = new TransactionScene('cache')
+  const loop = (call: string): string[] =>
+    script(
+      `redis.call('INCR', KEYS[1]) local refused = 0
+      for i = 0, ${MAX_LOCKED_KEYS} do if type(redis.${call}('DEL', 'key' .. i)) == 'table' then refused = refused + 1 end end
+      return refused`,
+      ['calls'],
+    )
+  const via = scene.membersFor('calls')[1]
+  assert.ok(Number(scene.last(via, loop('pcall')).slice(1)) > 0.9 * MAX_LOCKED_KEYS)
+  assert.match(scene.last(via, loop('call')), /^-OVERLIMIT Script attempted to access a non local key/)
+  assert.is(scene.last(via, 'GET calls'), '$1 1')
+  scene.run.close()
+})
+
+test('keys that seem missing lock no limit away, and count neither as misses nor as idle', () => {
+  const scene = new TransactionScene('cache')
+  const [primary, via] = scene.membersFor('bucket:2')
+  const search =
+    "for i = 0, 86400 do local value = redis.call('GET', 'bucket:' .. i) if value then return value end end"
+  scene.last(primary, 'SET bucket:2 found')
+  scene.run.clock.advance(5000)
+  assert.is(scene.last(via, script(search, [])), '$5 found')
+  const { getsTotal, hitsTotal } = via.node.stats().cache
+  assert.equal([getsTotal, hitsTotal, scene.last(primary, 'OBJECT IDLETIME bucket:2')], [3, 1, ':0'])
+  scene.run.close()
+})
+
+test('a limit in a script stops the later writes of its transaction in other slots', () => {
+  const scene = new TransactionScene('cache')
+  const [via, first, second] = scene.members
+  const [source, target] = [scene.keyAt(first), scene.keyAt(second)]
+  const tooLarge = script("return redis.call('SETRANGE', KEYS[1], 400000000, 'x')", [target])
+  assert.match(
+    scene.last(via, `SET ${source} 1`, ...multi(tooLarge, `DEL ${source}`)),
+    /^\*2 -OVERLIMIT .* -OVERLIMIT /,
+  )
+  assert.is(scene.last(via, `GET ${source}`), '$1 1')
+  scene.run.close()
+})
+
+test('a transaction with a script that is too large for copies is executed in parts', () => {
+  const scene = new TransactionScene('cache')
+  const pairs = Array.from({ length: MAX_LOCKED_KEYS }, (_, i) => [`key${i}`, '1'])
+  const count = script("return redis.call('INCR', KEYS[1])", ['count'])
+  assert.is(scene.last(scene.members[0], ...multi(['MSET', ...pairs.flat()], count)), '*2 +OK :1')
+  scene.run.close()
+})
+
+test.run()
