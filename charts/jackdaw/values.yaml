@@ -58,11 +58,11 @@ maxMemoryBytes: ""
 logLevel: info
 
 # -- Other server options, such as `evictionPolicy: allkeys-lru`. Allowed: evictionPolicy,
-# maxKeyBytes, maxValueBytes, maxBodyBytes, maxInputBytes, maxClients, outputBufferLimitBytes,
-# idleTimeoutMs, forwardTimeoutMs, maxStaleMs, ack, unshardedDatabases, notifyKeyspaceEvents,
-# partition, startWaitMs, maxAbsenceMs, slowRequestMs, protectedMode, httpTls, respTls, clusterTls,
-# textTls, grpcTls, movingAddress. With `evictionPolicy: noeviction`, `partition` is `refuse` by
-# default.
+# evictableDatabases, maxKeyBytes, maxValueBytes, maxBodyBytes, maxInputBytes, maxClients,
+# outputBufferLimitBytes, idleTimeoutMs, forwardTimeoutMs, maxStaleMs, ack, unshardedDatabases,
+# notifyKeyspaceEvents, partition, startWaitMs, maxAbsenceMs, slowRequestMs, protectedMode, httpTls,
+# respTls, clusterTls, textTls, grpcTls, movingAddress. With `evictionPolicy: noeviction`,
+# `partition` is `refuse` by default.
 options: {}
 
 # Client protocols. A disabled protocol has no container or Service port.

@@ -68,10 +68,10 @@ export function configParameters(
   }
   return {
     names: () => [...Object.keys(own), CLUSTER_ENABLED, KEYSPACE_EVENTS, ...settings.names()],
-    get: (name) => {
+    get: (name, database) => {
       if (name === CLUSTER_ENABLED) return cluster ? 'yes' : 'no'
       if (name === KEYSPACE_EVENTS) return events.flags
-      return own[name] === undefined ? settings.get(name) : String(own[name].get())
+      return own[name] === undefined ? settings.get(name, database) : String(own[name].get())
     },
     refusal: (name, value) => {
       if (name === CLUSTER_ENABLED) return "can't set immutable config"

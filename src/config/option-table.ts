@@ -77,6 +77,7 @@ export interface Options {
   readonly maxAbsenceMs: number
   readonly maxMemoryBytes: number
   readonly evictionPolicy: EvictionPolicy
+  readonly evictableDatabases: string
   readonly dataDir: string | null
   readonly persistSync: 'always' | 'everysec' | 'no'
   readonly maxKeyBytes: number
@@ -171,6 +172,11 @@ const DNS_NAME: TextType = {
  */
 export const EVERY_ADDRESS: ReadonlySet<string> = new Set(['0.0.0.0', '::', '*'])
 
+const DATABASE_LIST = {
+  kind: 'text',
+  pattern: /^(?:none|all|(?:1[0-5]|\d)(?:,(?:1[0-5]|\d)){0,15})$/,
+  rule: 'none, all, or a comma-separated list of databases from 0 to 15',
+} as const
 const FILE: TextType = { kind: 'text', pattern: /^[^\0]{1,4096}$/, rule: 'a path of 1 to 4096 characters' }
 const TLS_MODE: ChoiceType<TlsMode> = { kind: 'choice', values: ['off', 'allow', 'require'] }
 
@@ -428,11 +434,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     lower: 'with 0, the entries of a crashed member are lost; a planned stop still transfers them first',
   },
   unshardedDatabases: {
-    type: {
-      kind: 'text',
-      pattern: /^(?:none|all|(?:1[0-5]|\d)(?:,(?:1[0-5]|\d)){0,15})$/,
-      rule: 'none, all, or a comma-separated list of databases from 0 to 15',
-    },
+    type: DATABASE_LIST,
     fallback: 'none',
     doc:
       'Redis databases whose keys stay together on one primary and its replicas. Scripts may use keys there that they do not declare, and every ' +
@@ -482,6 +484,11 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     doc:
       'Which entries are evicted when memory is full. `allkeys` considers all keys, `volatile` only keys with a TTL. `lhd` evicts those with the lowest measured ' +
       'hit density, and `lfu` is another name for it. `lru` evicts the least recently used, `ttl` the next to expire. With `noeviction`, writes fail.',
+  },
+  evictableDatabases: {
+    type: DATABASE_LIST,
+    fallback: 'none',
+    doc: 'Redis databases whose least recently used keys are evicted in spite of `noeviction`, such as a page cache in a store. They use the memory that the others leave.',
   },
   dataDir: {
     type: FILE,
@@ -716,8 +723,8 @@ export function envOf(name: keyof Options): string {
 }
 
 /**
- * Converts the value of the option `unshardedDatabases` to a bit mask, in which bit n stands for
- * database n.
+ * Converts the value of `unshardedDatabases` or `evictableDatabases` to a bit mask, in which bit n
+ * stands for database n.
  */
 export function databaseBits(databases: string): number {
   if (databases === 'none' || databases === 'all') return databases === 'all' ? 0xffff : 0

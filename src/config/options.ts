@@ -232,6 +232,11 @@ function unknownFlag(flag: string): ConfigError {
 function refuseContradictions(options: Options, machine: Machine): void {
   if (options.ack !== 'local' && options.replicas === 0)
     throw new ConfigError(`ack is "${options.ack}", but replicas is 0: every write would fail`)
+  if (options.evictableDatabases !== 'none' && options.evictionPolicy !== 'noeviction') {
+    throw new ConfigError(
+      `evictableDatabases is set, but evictionPolicy is "${options.evictionPolicy}", which evicts from all databases: use the store profile, or noeviction`,
+    )
+  }
   refuseDiscovery(options, machine)
   refuseEqualPorts(options)
   refuseKeys(options)

@@ -324,7 +324,8 @@ export class DiskLog implements StoreLog {
     }
   }
 
-  applied(entry: Entry, delta: Delta | undefined): void {
+  applied(stored: Entry, delta: Delta | undefined): void {
+    const entry = this.#parts.store.forDisk(stored)
     if (delta !== undefined && entry.valueEnd - entry.valueStart > MIN_DELTA_BYTES) this.#batch.delta(entry, delta)
     else this.#batch.entry(entry)
     this.#changed()

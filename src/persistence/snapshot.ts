@@ -43,7 +43,7 @@ const HELD_RETRY_MS = 100
 
 export type LoggedStore = Pick<
   Store,
-  'unit' | 'scanSlot' | 'hasHiddenEntries' | 'stats' | 'rules' | 'tagRules' | 'ownSlots'
+  'unit' | 'scanSlot' | 'forDisk' | 'hasHiddenEntries' | 'stats' | 'rules' | 'tagRules' | 'ownSlots'
 >
 
 export interface SnapshotParts {
@@ -154,7 +154,7 @@ export class Snapshot {
   #collect(bytes: number): void {
     const batch = this.#batch
     const add = (entry: Entry): boolean => {
-      batch.entry(entry)
+      batch.entry(this.#parts.store.forDisk(entry))
       return batch.bytes < bytes
     }
     const end = this.#parts.store.hasHiddenEntries ? Math.min(SLOT_COUNT, this.#slot + HIDDEN_SLOTS) : SLOT_COUNT

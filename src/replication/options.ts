@@ -189,6 +189,12 @@ export const MAX_REQUESTED_SHARE = 1 / 8
  */
 export const SNAPSHOT_EXCESS_SHARE = 1 / 16
 /**
+ * A replica of a store accepts this much of a snapshot above its limit, even if it waits for
+ * evictions. Its primary may lack `evictableDatabases`, and be `OVERDRAWN_BYTES` over its limit.
+ * Higher: less of `MAX_OVERDRAFT_BYTES` is left for the writes that arrive meanwhile.
+ */
+export const STORE_EXCESS_BYTES = 48 * 1024 * 1024
+/**
  * Shortest time between two log warnings that a copy of a slot does not fit into this member's
  * memory.
  */

@@ -42,7 +42,7 @@ export interface ProtocolServersOptions {
   readonly tls: ProtocolTls
   readonly ready: () => { readonly ok: boolean; readonly reason: string }
   /** Returns the sections of INFO that describe the member. */
-  readonly info: () => readonly InfoSection[]
+  readonly info: (database: number) => readonly InfoSection[]
   readonly settings: RedisSettings
   readonly snapshots: Snapshots | null
   /** The state of the cluster, for the console. */

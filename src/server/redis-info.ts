@@ -3,7 +3,7 @@
  * that Redis tools expect.
  */
 import { totalmem } from 'node:os'
-import { type Options, parseSize } from '../config/index.ts'
+import { databaseBits, type Options, parseSize } from '../config/index.ts'
 import { EVICTION_POLICIES } from '../lib/eviction-policies.ts'
 import { DATABASES } from '../model/stored-key.ts'
 import type { Node } from '../node/node.ts'
@@ -21,6 +21,7 @@ export function nodeInfoSections(
   options: Options,
   disk: PersistenceStats | null,
   risks: readonly NodeRisk[],
+  database: number,
 ): readonly InfoSection[] {
   const { store, cache, replication, membership } = node.stats()
   const { user, system } = process.cpuUsage()
@@ -51,7 +52,7 @@ export function nodeInfoSections(
         ['used_memory_peak_perc', `${((100 * store.bytes) / store.peakBytes).toFixed(2)}%`],
         ...memory('total_system_memory', totalmem()),
         ...memory('maxmemory', store.maxBytes),
-        ['maxmemory_policy', node.evictionPolicy],
+        ['maxmemory_policy', policyIn(database, node, options)],
         ['stored_keys', store.databases.reduce((sum, { entries }) => sum + entries, 0)],
         ['allocator_allocated', store.bytes],
         ['allocator_resident', store.allocatedBytes],
@@ -131,7 +132,7 @@ function memory(name: string, bytes: number): [string, string | number][] {
 }
 
 interface Setting {
-  readonly get: () => string
+  readonly get: (database: number) => string
   /** Returns the reason why a value is invalid, or `null`. */
   readonly refusal: (value: string) => string | null
   readonly set: (value: string) => void
@@ -157,9 +158,13 @@ export function redisSettings(node: Node, size: StoreSize, options: Options): Re
       set: (value) => size.override(parseSize(value) || null),
     },
     'maxmemory-policy': {
-      get: () => node.evictionPolicy,
-      refusal: (value) =>
-        policyOf(value) === undefined ? `argument must be one of the following: ${EVICTION_POLICIES.join(', ')}` : null,
+      get: (database) => policyIn(database, node, options),
+      refusal: (value) => {
+        const policy = policyOf(value)
+        if (policy === undefined) return `argument must be one of the following: ${EVICTION_POLICIES.join(', ')}`
+        const isAllowed = policy === 'noeviction' || options.evictableDatabases === 'none'
+        return isAllowed ? null : 'evictableDatabases is set, and this policy would evict from all databases'
+      },
       set: (value) => node.setEvictionPolicy(policyOf(value) ?? node.evictionPolicy),
     },
     'proto-max-bulk-len': fixed(String(options.maxValueBytes)),
@@ -181,10 +186,18 @@ export function redisSettings(node: Node, size: StoreSize, options: Options): Re
   }
   return {
     names: () => Object.keys(settings),
-    get: (name) => settings[name]?.get() ?? '',
+    get: (name, database) => settings[name]?.get(database) ?? '',
     refusal: (name, value) => settings[name]?.refusal(value) ?? null,
     set: (name, value) => settings[name]?.set(value),
   }
+}
+
+/**
+ * The eviction policy that applies to a database. BullMQ and Symfony's tag-aware cache read it, and
+ * so notice if they are connected to a database that may lose their keys.
+ */
+function policyIn(database: number, node: Node, { evictableDatabases }: Options): EvictionPolicy {
+  return (databaseBits(evictableDatabases) & (1 << database)) === 0 ? node.evictionPolicy : 'allkeys-lru'
 }
 
 function policyOf(value: string): EvictionPolicy | undefined {

@@ -55,7 +55,7 @@ export class RecordPlacer {
     if (!this.#evictor.makeSpace(granules)) return false
     this.#evictor.pinned = this.#evictor.allocate(granules)
     if (this.#evictor.pinned === 0) return false
-    const isReserved = this.#indexes.reserve(slot, hash, this.#evictor.allocate)
+    const isReserved = this.#indexes.reserve(entry, slot, hash, this.#evictor.allocate)
     const block = this.#evictor.pinned
     this.#evictor.pinned = 0
     if (!isReserved) {

@@ -129,6 +129,7 @@ export class SlabStore implements Store {
   readonly #addresses: number[] = []
   readonly #invalid = new Entry()
   readonly #replaced = new Entry()
+  readonly #tombstone = Object.assign(new Entry(), { tombstone: true })
   readonly #onTagInvalidated: StoreOptions['onTagInvalidated']
   /**
    * The sequence number of the invalidation rule for a tag that is currently being applied to the
@@ -157,11 +158,11 @@ export class SlabStore implements Store {
 
   /** `random` provides the secret key of the hash function and the samples for eviction. */
   constructor(options: StoreOptions, random: Random) {
-    const { maxMemoryBytes } = options
+    const { maxMemoryBytes, evictableDatabases = 0 } = options
     this.#onTagInvalidated = options.onTagInvalidated
     this.#onAccess = options.onAccess
     this.#ghostBytes = Math.floor(maxMemoryBytes * GHOST_SHARE)
-    this.#eviction = new EvictionRanking(options.evictionPolicy, this.#ghostBytes)
+    this.#eviction = new EvictionRanking(options.evictionPolicy, this.#ghostBytes, evictableDatabases !== 0)
     this.#reservedBytes = options.reservedBytes ?? 0
     this.#onInvalidated = options.onInvalidated
     this.#agedMs = options.agedMs ?? ((nowMs, ageMs) => nowMs - ageMs)
@@ -172,6 +173,7 @@ export class SlabStore implements Store {
       segmentBytesFor(maxMemoryBytes),
       options.tombstoneMs,
       random,
+      evictableDatabases,
     )
     const onDrop = (entry: Entry, slot: number, reason: DropReason): void => {
       if (this.undo.isOpen) this.undo.dropped(entry, reason)
@@ -259,7 +261,9 @@ export class SlabStore implements Store {
     const before = records.lastAccessOf(address)
     const mark = this.#eviction.onRead(before, nowMs)
     records.setLastAccess(address, mark)
-    if (this.epochs.isFirstAccess(before) && this.#eviction.scope !== 'none') this.#onAccess?.(entry, slot, mark)
+    if (!this.epochs.isFirstAccess(before)) return
+    // A `volatile-*` policy needs the reads of all keys, because any key may get an expiry later.
+    if (this.#eviction.scope === 'volatile' || this.isEvictable(entry)) this.#onAccess?.(entry, slot, mark)
   }
 
   touch(key: Buffer, start: number, end: number, nowMs: number): void {
@@ -478,8 +482,16 @@ export class SlabStore implements Store {
     return this.#eviction.scope === 'all'
   }
 
-  isEvictable({ expiresAtMs }: Entry): boolean {
-    return this.#eviction.scope === 'all' || (this.#eviction.scope === 'volatile' && expiresAtMs !== NEVER)
+  isEvictable({ key, keyStart, expiresAtMs }: Entry): boolean {
+    const { scope } = this.#eviction
+    if (scope === 'volatile') return expiresAtMs !== NEVER
+    return scope === 'all' || this.#indexes.evictable?.covers(key, keyStart) === true
+  }
+
+  forDisk(entry: Entry): Entry {
+    const { key, keyStart, keyEnd, ms, counter, writer } = entry
+    if (!this.#indexes.evictable?.covers(key, keyStart)) return entry
+    return this.#tombstone.setKey(key, keyStart, keyEnd).setVersion(ms, counter, writer)
   }
 
   evict(slots: SlotSet, nowMs: number, spared?: Entry): number {

@@ -70,6 +70,11 @@ export interface StoreOptions {
   /** Limit for all entries and indexes, in bytes. Eviction keeps the store below it. */
   readonly maxMemoryBytes: number
   readonly evictionPolicy: EvictionPolicy
+  /**
+   * A bit mask of the databases whose entries are evicted in spite of `noeviction`. Unless it is 0,
+   * the default, the store must never get another policy.
+   */
+  readonly evictableDatabases?: number
   /** Minimum age of tombstones that `sweep` removes, in ms. */
   readonly tombstoneMs: number
   /**
@@ -352,6 +357,13 @@ export interface Store {
 
   /** Whether the eviction policy may evict a live entry like this one. */
   isEvictable(entry: Entry): boolean
+
+  /**
+   * Returns what the log and the snapshots record for an entry. Usually that is the entry itself.
+   * In `evictableDatabases`, it is a tombstone with the entry's version, valid until the next call.
+   * So these values never make other writes wait for the disk, and a restart loads no older value.
+   */
+  forDisk(entry: Entry): Entry
 
   /** Whether the eviction policy may evict any entry, as the `allkeys-*` policies do. */
   readonly evictsAnyKey: boolean

@@ -86,6 +86,7 @@ test('all options have defaults', () => {
     maxAbsenceMs: 600_000,
     maxMemoryBytes: GIB,
     evictionPolicy: 'allkeys-lhd',
+    evictableDatabases: 'none',
     maxKeyBytes: 8192,
     maxValueBytes: 16 * MIB,
     maxBodyBytes: 22 * MIB,
@@ -332,6 +333,8 @@ test('contradicting options are rejected', () => {
   ]
   const cases: [argv: string[], sentence: string][] = [
     [['--ack', 'replica', '--replicas', '0'], 'ack is "replica", but replicas is 0'],
+    [['--evictable-databases=1'], 'evictableDatabases is set, but evictionPolicy is "allkeys-lhd"'],
+    [['--profile=store', '--evictable-databases=1', '--eviction-policy=volatile-lru'], 'evicts from all databases'],
     [['--discovery', 'static'], 'discovery is "static", but seeds is empty'],
     [['--discovery', 'none', '--seeds', 'a=b:1'], 'discovery is "none", but seeds has 1'],
     [['--discovery', 'kubernetes'], 'kubernetesNamespace is not set'],

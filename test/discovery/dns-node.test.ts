@@ -83,6 +83,7 @@ class Scene {
         replicas: 1,
         maxMemoryBytes: 2 ** 26,
         evictionPolicy: 'allkeys-lru',
+        evictableDatabases: 0,
         limits: { maxKeyBytes: 1024, maxValueBytes: 2 ** 20 },
         stopTimeoutMs: 35_000,
         forwardTimeoutMs: 5000,

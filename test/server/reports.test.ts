@@ -126,6 +126,24 @@ test('a cache that misses for lack of memory advises a size, but not with noevic
   assert.is(await advice('/console/overview'), null)
 })
 
+test('evictableDatabases evicts pages, and each client sees the policy of its database', async () => {
+  await using servers = new Servers()
+  const member = await servers.ready(['--profile=store', '--max-memory-bytes=2MiB', '--evictable-databases=1,3'])
+  const ask = async (...commands: string[]): Promise<string> => {
+    const client = await member.connect()
+    const pipeline = Buffer.concat(commands.map((command) => encodeCommand(command.split(' '))))
+    return String(await servers.finish(client.exchange([pipeline], commands.length).finally(() => client.close())))
+  }
+  const pages = Array.from({ length: 300 }, (_, i) => `SETRANGE page-${i} 20000 v`)
+  assert.not.match(await ask('SET job kept', 'SELECT 1', ...pages), 'OOM')
+  for (const [database, policy] of ['noeviction', 'allkeys-lru', 'noeviction', 'allkeys-lru'].entries()) {
+    assert.match(await ask(`SELECT ${database}`, 'INFO memory'), `maxmemory_policy:${policy}`)
+    assert.match(await ask(`SELECT ${database}`, 'CONFIG GET maxmemory-policy'), policy)
+  }
+  assert.match(await ask('CONFIG SET maxmemory-policy volatile-lru'), 'evictableDatabases is set')
+  assert.match(await ask('CONFIG SET maxmemory-policy noeviction', 'GET job'), /^[^-]*kept/)
+})
+
 test('the console shows the roles of a store, and a failover', async () => {
   await using servers = new Servers()
   const members = await servers.cluster(3, ['--profile=store'])

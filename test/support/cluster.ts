@@ -61,6 +61,7 @@ export interface StartOptions {
   readonly replicas?: number
   /** Default: the same for all members. */
   readonly maxMemoryBytes?: number
+  readonly evictableDatabases?: number
   /**
    * How far the wall clock of the machine is ahead. Default: the same as for the last process with
    * this name.
@@ -146,6 +147,7 @@ export class Cluster {
     {
       wallOffsetMs = this.#wallOffsetsMs.get(name) ?? 0,
       maxMemoryBytes,
+      evictableDatabases,
       replicas,
       inPlaceOf,
       uid: pendingUid,
@@ -175,6 +177,7 @@ export class Cluster {
         replicas: replicas ?? this.#options.replicas ?? 1,
         maxMemoryBytes: 64 * 1024 * 1024,
         evictionPolicy: 'allkeys-lhd',
+        evictableDatabases: 0,
         limits: { maxKeyBytes: 1024, maxValueBytes: 1024 * 1024 },
         forwardTimeoutMs: 5000,
         stopTimeoutMs: STOP_TIMEOUT_MS,
@@ -188,6 +191,7 @@ export class Cluster {
         usesKubernetes: true,
         ...this.#options.node,
         ...(maxMemoryBytes === undefined ? {} : { maxMemoryBytes }),
+        ...(evictableDatabases === undefined ? {} : { evictableDatabases }),
       },
       {
         clock,

@@ -11,6 +11,12 @@ tests:
     asserts:
       - failedTemplate:
           errorMessage: "resources.limits.cpu is 500m, so no pod can exceed the autoscaler's target of 700m: lower autoscaling.targetCPU"
+  - it: rejects evictable databases in a cache
+    set:
+      options.evictableDatabases: 0
+    asserts:
+      - failedTemplate:
+          errorPattern: 'options.evictableDatabases is set, but .*: use the store profile'
   - it: rejects a ServiceMonitor together with a PodMonitor
     set:
       metrics.serviceMonitor.enabled: true

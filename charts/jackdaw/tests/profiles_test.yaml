@@ -75,6 +75,11 @@ tests:
     set: { resources.limits.memory: 16Gi, persistence.allowSmall: true }
     asserts:
       - equal: { path: "spec.volumeClaimTemplates[0].spec.resources.requests.storage", value: 8Gi }
+  - it: passes the evictable databases to a store
+    template: templates/statefulset.yaml
+    set: { profile: store, options.evictableDatabases: 0 }
+    asserts:
+      - contains: { path: *env, content: { name: JACKDAW_EVICTABLE_DATABASES, value: "0" } }
   - it: shows the capacity of a cache
     template: templates/NOTES.txt
     set: { profile: cache }

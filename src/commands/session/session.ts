@@ -96,7 +96,8 @@ export interface SessionControl extends Receiver {
 export interface RedisSettings {
   /** Returns the names of all parameters, in lower case. */
   names(): readonly string[]
-  get(name: string): string
+  /** The eviction policy depends on the `database` that the client has selected. */
+  get(name: string, database: number): string
   /**
    * Validates a new value without setting it. Returns the reason why it is invalid, or `null` if it
    * is valid.
@@ -262,8 +263,8 @@ export interface RespServerState {
   /** Time when this member closes its connections, by `Clock.now`; `null` unless it is stopping. */
   readonly closesAtMs: number | null
   setPause(pause: Pause | null): void
-  /** The sections of INFO about this member. */
-  info(): readonly InfoSection[]
+  /** The sections of INFO about this member, with the eviction policy of `database`. */
+  info(database: number): readonly InfoSection[]
   commandTimes(): readonly CommandTimes[]
   resetStats(): void
 }

@@ -29,7 +29,15 @@ import { SlotSet } from '../../model/slot-set.ts'
 import type { Ring } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import { bytesOf } from '../core/slot-store.ts'
-import { GIVE_UP_LOG_MS, ROUND_MS, ROUND_SHARE, ROUND_VICTIMS, SNAPSHOT_EXCESS_SHARE, TICK_MS } from '../options.ts'
+import {
+  GIVE_UP_LOG_MS,
+  ROUND_MS,
+  ROUND_SHARE,
+  ROUND_VICTIMS,
+  SNAPSHOT_EXCESS_SHARE,
+  STORE_EXCESS_BYTES,
+  TICK_MS,
+} from '../options.ts'
 import type { ReplicationReceiver } from '../stream/receiver.ts'
 import type { MemoryReport } from '../stream/replica-memory.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
@@ -96,7 +104,8 @@ export class MemoryPressure {
     return {
       freeBytes: this.#freeBytes,
       availableBytes,
-      snapshotBytes: this.#freeBytes + Math.max(0, this.#excessBytes - evictableBytes),
+      snapshotBytes:
+        this.#freeBytes + Math.max(this.#isStore ? STORE_EXCESS_BYTES : 0, this.#excessBytes - evictableBytes),
       isOverLimit: isOverdrawn,
       previousEpochMs: epochs.previousMs,
     }
@@ -191,11 +200,16 @@ export class MemoryPressure {
   }
 
   get #excessBytes(): number {
-    const { capacityBytes, evictsAnyKey } = this.#context.store
-    const shareBytes = Math.floor(capacityBytes * SNAPSHOT_EXCESS_SHARE)
-    // A store has one slot. Its replicas must accept everything that scripts have written at the
-    // primary.
-    return isAnySharded() || evictsAnyKey ? shareBytes : Math.max(shareBytes, MAX_OVERDRAFT_BYTES)
+    const shareBytes = Math.floor(this.#context.store.capacityBytes * SNAPSHOT_EXCESS_SHARE)
+    return this.#isStore ? Math.max(shareBytes, MAX_OVERDRAFT_BYTES) : shareBytes
+  }
+
+  /**
+   * A store has one slot. Its replicas must accept everything that scripts have written at the
+   * primary.
+   */
+  get #isStore(): boolean {
+    return !isAnySharded() && !this.#context.store.evictsAnyKey
   }
 
   #round(): void {

@@ -23,8 +23,8 @@ import { GRACE_SHARE, MAX_EPOCH_MS, MAX_IDLE_MS } from '../options.ts'
 import { GhostTable } from './ghost-table.ts'
 import { HitDensity, MAX_REUSES, REUSE_BITS } from './hit-density.ts'
 
-/** Which live entries may be evicted. */
-export type EvictionScope = 'all' | 'volatile' | 'none'
+/** Which live entries may be evicted. `databases`: those of `evictableDatabases`, in LRU order. */
+export type EvictionScope = 'all' | 'volatile' | 'databases' | 'none'
 
 /**
  * The resolution of the last-access time that each entry stores. That time has 30 bits, so it
@@ -53,6 +53,7 @@ const GRACE_RANK = 2 ** -80
 export class EvictionRanking {
   readonly #density = new HitDensity()
   readonly #ghosts: GhostTable
+  readonly #hasEvictableDatabases: boolean
   scope: EvictionScope = 'none'
   #order: 'density' | 'lru' | 'ttl' = 'lru'
   /**
@@ -68,13 +69,15 @@ export class EvictionRanking {
   readonly #stepsMs = new Float64Array(GRACE_STEPS + 1).fill(Number.NEGATIVE_INFINITY)
   #victimsInStep = 0
 
-  constructor(policy: EvictionPolicy, ghostBytes: number) {
+  constructor(policy: EvictionPolicy, ghostBytes: number, hasEvictableDatabases: boolean = false) {
+    this.#hasEvictableDatabases = hasEvictableDatabases
     this.#ghosts = new GhostTable(ghostBytes)
     this.setPolicy(policy)
   }
 
   setPolicy(policy: EvictionPolicy): void {
-    this.scope = policy === 'noeviction' ? 'none' : policy.startsWith('allkeys') ? 'all' : 'volatile'
+    if (policy === 'noeviction') this.scope = this.#hasEvictableDatabases ? 'databases' : 'none'
+    else this.scope = policy.startsWith('allkeys') ? 'all' : 'volatile'
     this.#order = /-(lhd|lfu)$/.test(policy) ? 'density' : policy.endsWith('ttl') ? 'ttl' : 'lru'
   }
 

@@ -457,12 +457,15 @@ export class Evictor {
    * evictable. Negative if the remaining entries exceed the limit.
    */
   get availableGranules(): number {
-    const { arena, tombstones, volatile } = this.#indexes
-    const { scope } = this.#eviction
-    if (scope === 'all') return arena.limitGranules
-    return (
-      this.freeGranules + this.yieldingGranules + tombstones.granules + (scope === 'volatile' ? volatile.granules : 0)
-    )
+    const { arena, tombstones } = this.#indexes
+    if (this.#eviction.scope === 'all') return arena.limitGranules
+    return this.freeGranules + this.yieldingGranules + tombstones.granules + this.#evictableGranules
+  }
+
+  /** The memory of the entries that the policy may evict, if it protects others. */
+  get #evictableGranules(): number {
+    const { evictable, volatile } = this.#indexes
+    return this.#eviction.scope === 'volatile' ? volatile.granules : (evictable?.granules ?? 0)
   }
 
   /**
@@ -647,9 +650,10 @@ export class Evictor {
   }
 
   #mayEvict(address: number): boolean {
-    const { records } = this.#indexes
-    if (this.#eviction.scope === 'none' || records.isTombstone(address)) return false
-    return this.#eviction.scope === 'all' || records.isTemporary(address)
+    const { evictable, records } = this.#indexes
+    const { scope } = this.#eviction
+    if (scope === 'none' || records.isTombstone(address)) return false
+    return scope === 'all' || (scope === 'volatile' ? records.isTemporary(address) : evictable?.has(address) === true)
   }
 
   #rankOf(address: number): number {
@@ -708,7 +712,7 @@ export class Evictor {
   #chooseLive(slots: SlotSet): number {
     const { volatile, records } = this.#indexes
     const { scope } = this.#eviction
-    if (scope === 'none' || (scope === 'volatile' && volatile.size === 0)) return 0
+    if (scope !== 'all' && this.#evictableGranules === 0) return 0
     const sampler = this.#samplerOf(slots)
     const sampled = this.#sampled
     let best = 0
@@ -731,7 +735,7 @@ export class Evictor {
         most = rank
       }
     }
-    if (best === 0) return scope === 'all' ? 0 : this.#earliest(volatile, slots)
+    if (best === 0) return scope === 'volatile' ? this.#earliest(volatile, slots) : 0
     this.#learn(most)
     this.#eviction.onChoice(this.#marks, records.lastAccessOf(best), this.#nowMs, sampler.entries)
     return best
@@ -740,7 +744,7 @@ export class Evictor {
   #samplerOf(slots: SlotSet): EntrySampler {
     let sampler = this.#samplers.get(slots)
     if (sampler === undefined) {
-      sampler = new EntrySampler(this.#indexes.tables, slots, this.#random)
+      sampler = new EntrySampler((this.#indexes.evictable ?? this.#indexes).tables, slots, this.#random)
       this.#samplers.set(slots, sampler)
     }
     return sampler

@@ -3,7 +3,7 @@
  * the hash table, both sorted indexes, the expiry wheels, digests and counters. Entries and all
  * structures that grow with them are in the arena.
  *
- * A new entry may need memory in four structures, and an allocation may evict other entries, which
+ * A new entry may need memory in five structures, and an allocation may evict other entries, which
  * changes the same structures. `reserve` therefore allocates everything first. The steps that then
  * insert the entry allocate nothing and cannot fail.
  */
@@ -21,6 +21,7 @@ import { WriterIds } from '../memory/writer-ids.ts'
 import { SlotImages } from '../slot-images.ts'
 import { TagRules } from '../tag-rules.ts'
 import { SlotDigests } from './digest.ts'
+import { EvictableEntries } from './evictable-entries.ts'
 import { ExpiryWheel } from './expiry-wheel.ts'
 import { HalfSipHash } from './half-sip-hash.ts'
 import { SEARCH_INDEX_BYTES, SearchIndexes } from './search-indexes.ts'
@@ -39,6 +40,8 @@ export class Indexes {
   readonly records: RecordLayout
   readonly tables: SlotTables
   readonly search: SearchIndexes
+  /** `null` without `evictableDatabases`. */
+  readonly evictable: EvictableEntries | null
   /** The timing wheel of the entries that have an expiry. Tombstones have a wheel of their own. */
   readonly volatile: ExpiryWheel
   readonly tombstones: ExpiryWheel
@@ -66,11 +69,19 @@ export class Indexes {
   /** The number of all entries, including tombstones. */
   entries = 0
 
-  constructor(arenaBytes: number, segmentBytes: number, tombstoneMs: number, random: Random) {
+  constructor(
+    arenaBytes: number,
+    segmentBytes: number,
+    tombstoneMs: number,
+    random: Random,
+    evictableDatabases: number = 0,
+  ) {
     this.arena = new Arena(arenaBytes, segmentBytes)
     this.records = new RecordLayout(this.arena, this.writers)
     this.tables = new SlotTables(this.arena, this.records)
     this.search = new SearchIndexes(this.arena, this.records, this.tables, this)
+    this.evictable =
+      evictableDatabases === 0 ? null : new EvictableEntries(this.arena, this.records, evictableDatabases)
     this.volatile = new ExpiryWheel(this.records, 0)
     this.tombstones = new ExpiryWheel(this.records, tombstoneMs)
     this.tags = new TagIndex(this.records, arenaBytes)
@@ -79,7 +90,8 @@ export class Indexes {
 
   /** The memory of all indexes and of the whole arena, with entries and free blocks, in bytes. */
   get bytes(): number {
-    return FIXED_BYTES + this.search.directoryBytes + this.tables.directoryBytes + this.arena.takenBytes
+    const directoryBytes = this.tables.directoryBytes + (this.evictable?.tables.directoryBytes ?? 0)
+    return FIXED_BYTES + this.search.directoryBytes + directoryBytes + this.arena.takenBytes
   }
 
   /** Whether clients can see the entry. */
@@ -154,8 +166,14 @@ export class Indexes {
   }
 
   /** Reserves memory for a new entry in all indexes. Returns false if there is not enough. */
-  reserve(slot: number, hash: number, allocate: Allocate): boolean {
-    return this.search.reserve(allocate) && this.tables.makeSpace(slot, hash, allocate)
+  reserve(entry: Entry, slot: number, hash: number, allocate: Allocate): boolean {
+    const { evictable, tables } = this
+    if (!this.search.reserve(allocate)) return false
+    if (!evictable?.covers(entry.key, entry.keyStart)) return tables.makeSpace(slot, hash, allocate)
+    // The second allocation may evict the slot's last entry, which frees the first bucket.
+    while (tables.makeSpace(slot, hash, allocate) && evictable.tables.makeSpace(slot, hash, allocate))
+      if (tables.hasSpace(slot, hash)) return true
+    return false
   }
 
   /**
@@ -165,6 +183,7 @@ export class Indexes {
   index(address: number, slot: number, hash: number): void {
     this.arena.setType(address, BlockType.Entry)
     this.tables.insert(slot, hash, address)
+    if (this.evictable?.has(address)) this.evictable.tables.insert(slot, hash, address)
     this.search.insert(address, slot, hash)
   }
 
@@ -228,7 +247,7 @@ export class Indexes {
   grow(address: number, slot: number, granules: number): boolean {
     const oldGranules = this.arena.sizeOf(address)
     if (!this.arena.grow(address, granules)) return false
-    this.#countGranules(slot, this.#wheelOf(address), this.arena.sizeOf(address) - oldGranules)
+    this.#countGranules(address, slot, this.arena.sizeOf(address) - oldGranules)
     return true
   }
 
@@ -239,6 +258,7 @@ export class Indexes {
     this.images.beforeChange(slot, hash)
     this.search.remove(address, slot, hash)
     this.tables.remove(slot, hash, address)
+    if (this.evictable?.has(address)) this.evictable.tables.remove(slot, hash, address)
     this.unaccount(address, slot)
     return hash
   }
@@ -253,6 +273,7 @@ export class Indexes {
     const hash = this.#hashOfEntry(from)
     this.search.replace(from, to, slot, hash)
     this.tables.replace(slot, hash, from, to)
+    if (this.evictable?.has(from)) this.evictable.tables.replace(slot, hash, from, to)
   }
 
   /**
@@ -266,13 +287,15 @@ export class Indexes {
     const first = arena.wordAt(from)
     arena.wordsOf(to).set(words.subarray(first + 1, first + 2 * arena.sizeOf(from)), arena.wordAt(to) + 1)
     if (type === BlockType.Entry) this.#moveEntry(from, to)
-    else if (type === BlockType.Bucket) this.tables.moveBucket(from, to)
-    else this.search.moveLeaf(from, to)
+    else if (type !== BlockType.Bucket) this.search.moveLeaf(from, to)
+    else if (this.evictable?.tables.owns(from)) this.evictable.tables.moveBucket(from, to)
+    else this.tables.moveBucket(from, to)
   }
 
   clear(): void {
     if (this.entries > 0) this.images.beforeClear()
     this.tables.clear()
+    this.evictable?.clear()
     this.search.clear()
     this.volatile.clear()
     this.tombstones.clear()
@@ -298,17 +321,18 @@ export class Indexes {
   /** Adds an entry to the counters, or subtracts it. Returns the entry in a reused object. */
   #count(address: number, slot: number, by: 1 | -1): Entry {
     const entry = this.#shown
-    const wheel = this.#wheelOf(address)
     this.entries += by
-    this.#countGranules(slot, wheel, by * this.arena.sizeOf(address))
+    this.#countGranules(address, slot, by * this.arena.sizeOf(address))
     this.records.readInto(address, entry)
     if (!entry.tombstone) this.#countLive(slot, entry, by)
     return entry
   }
 
-  #countGranules(slot: number, wheel: ExpiryWheel | null, granules: number): void {
+  #countGranules(address: number, slot: number, granules: number): void {
+    const wheel = this.#wheelOf(address)
     this.slotGranules[slot] = (this.slotGranules[slot] as number) + granules
     if (wheel !== null) wheel.granules += granules
+    if (wheel !== this.tombstones && this.evictable?.has(address)) this.evictable.granules += granules
   }
 
   /**
@@ -326,9 +350,8 @@ export class Indexes {
     const { records } = this
     this.redirect(from, to)
     if (records.hasTags(from)) this.tags.remove(from, to)
-    const wheel = this.#wheelOf(from)
-    wheel?.move(from, to)
+    this.#wheelOf(from)?.move(from, to)
     const moreGranules = this.arena.sizeOf(to) - this.arena.sizeOf(from)
-    if (moreGranules !== 0) this.#countGranules(this.slotOfEntry(to), wheel, moreGranules)
+    if (moreGranules !== 0) this.#countGranules(to, this.slotOfEntry(to), moreGranules)
   }
 }

@@ -130,15 +130,20 @@ export class SlotTables {
     return (this.#arena.sizeOf(bucket) * GRANULE_BYTES) / this.#countOf(bucket)
   }
 
+  /** Whether an entry with this hash can be inserted without an allocation. */
+  hasSpace(slot: number, hash: number): boolean {
+    const bucket = this.#bucketOf(slot, hash)
+    return bucket !== 0 && this.#countOf(bucket) < this.#capacityOf(bucket)
+  }
+
   /**
    * Reserves space for the next `insert` with this hash. Returns false if there is not enough
    * memory.
    */
   makeSpace(slot: number, hash: number, allocate: Allocate): boolean {
-    for (;;) {
+    while (!this.hasSpace(slot, hash)) {
       const bucket = this.#bucketOf(slot, hash)
       const count = bucket === 0 ? 0 : this.#countOf(bucket)
-      if (bucket !== 0 && count < this.#capacityOf(bucket)) return true
       if (bucket !== 0 && count < MAX_BUCKET && this.#arena.grow(bucket, granulesFor(grown(count)))) continue
       const splits = count >= MAX_BUCKET
       const block = allocate(granulesFor(bucket === 0 ? MIN_CAPACITY : splits ? MAX_BUCKET : grown(count)))
@@ -157,6 +162,7 @@ export class SlotTables {
         this.#arena.free(bucket)
       }
     }
+    return true
   }
 
   /** Adds an entry to the table. Its key must be new, and `makeSpace` must have succeeded. */
@@ -227,6 +233,13 @@ export class SlotTables {
   #listAll(slot: number, into: number[]): void {
     into.length = 0
     this.visit(slot, 0, (_hash, address) => into.push(address) > 0)
+  }
+
+  /** Whether a bucket belongs to these tables, and not to others in the same arena. */
+  owns(bucket: number): boolean {
+    const words = this.#arena.wordsOf(bucket)
+    const first = this.#arena.wordAt(bucket)
+    return this.#bucketOf((words[first + OWNER] as number) >>> SLOT_SHIFT, words[first + BASE] as number) === bucket
   }
 
   /**

@@ -63,7 +63,7 @@ interface Memory {
 
 /** Reads the memory figures from the fields of INFO, so that MEMORY and INFO agree. */
 function memoryOf(session: Call['session']): Memory {
-  const fields = new Map(session.server.info().flatMap(({ fields }) => fields))
+  const fields = new Map(session.server.info(session.database).flatMap(({ fields }) => fields))
   const number = (name: string): number => Number(fields.get(name) ?? 0)
   return {
     usedBytes: number('used_memory'),

@@ -61,7 +61,7 @@ const row = directRows('cluster', (name, flags) =>
 
 /** Returns the run ID of this member and the number of its evictions, separated by a space. */
 const evictionsHere: MemberPart = (_args, server) => {
-  const info = new Map(server.info().flatMap(({ fields }) => fields))
+  const info = new Map(server.info(0).flatMap(({ fields }) => fields))
   return `${info.get('run_id')} ${info.get('evicted_keys') ?? 0}`
 }
 

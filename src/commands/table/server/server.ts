@@ -184,7 +184,7 @@ function info(call: Call): void {
   const wanted: string[] = []
   for (let i = 1; i < args.count; i++) wanted.push(args.text(i).toLowerCase())
   const others = (): ReturnType<typeof session.server.info> =>
-    wanted.join() === 'keyspace' ? [] : session.server.info()
+    wanted.join() === 'keyspace' ? [] : session.server.info(session.database)
   const write = (reply: ReplyWriter, sizes: readonly DatabaseSize[] | null): void =>
     reply.verbatim('txt', infoText(sizes === null ? others() : [...others(), keyspaceSection(sizes)], wanted))
   if (!isWanted('keyspace', wanted)) write(call.reply, null)
@@ -274,7 +274,7 @@ function configGet(call: Call): void {
     reply.map(found.size)
     for (const name of found) {
       reply.text(name)
-      reply.text(settings.get(name))
+      reply.text(settings.get(name, session.database))
     }
   }
   // Before replying with `notify-keyspace-events`, synchronize it with the other members, because
