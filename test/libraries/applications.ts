@@ -8,7 +8,7 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { freePorts } from '../support/free-ports.ts'
 import { kill } from '../support/lone-member.ts'
-import type { Process } from '../support/processes.ts'
+import { type Process, Processes } from '../support/processes.ts'
 import { until } from '../support/until.ts'
 
 const WAIT_MS = 120_000
@@ -86,6 +86,35 @@ export async function expressSessions(programs: Programs): Promise<void> {
   assert.deepEqual([await ask(`${one}/visits`), await ask(`${other}/visits`)], ['1', '2'])
   await ask(`${one}/logout`, 'POST')
   assert.equal(await ask(`${other}/visits`), '1')
+}
+
+/** Starts a store of its own, and requests pages of five times its memory between orders. */
+export async function oneRelease({ folder }: Programs): Promise<void> {
+  const memoryBytes = 8 * 1024 * 1024
+  const flags = { profile: 'store', 'evictable-databases': 1, 'max-memory-bytes': memoryBytes }
+  const store = new Processes(['store-0', 'store-1', 'store-2'], flags)
+  let programs: Programs | undefined
+  try {
+    await store.startAll()
+    const members = [...store.members.values()]
+    programs = new Programs(folder, members, (members[0] as Process).respPort)
+    const [one, other] = await programs.serveTwice(process.execPath, 'examples/one-release.mjs')
+    const ask = browser()
+    const first = await ask(`${one}/products/first`)
+    assert.equal(await ask(`${other}/products/first`), first)
+    const states: string[] = []
+    for (let bytes = 0; bytes < 5 * memoryBytes; states.push('completed')) {
+      await ask(`${one}/orders`, 'POST')
+      const pages = await Promise.all(Array.from({ length: 50 }, (_, i) => ask(`${other}/products/${bytes + i}`)))
+      bytes += pages.join('').length
+    }
+    assert.notEqual(await ask(`${one}/products/first`), first, 'the first page was not evicted')
+    await until(async () => (await ask(`${other}/orders`)) === JSON.stringify(states), 'all orders of the session')
+    assert.equal(programs.output, '', 'BullMQ has warned about the eviction policy, or a request has failed')
+  } finally {
+    await programs?.close()
+    await store.close()
+  }
 }
 
 export async function rateLimiter(programs: Programs): Promise<void> {

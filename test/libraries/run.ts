@@ -22,7 +22,15 @@ import { fileURLToPath } from 'node:url'
 import manifest from '../../packages/client/package.json' with { type: 'json' }
 import { type Process, Processes } from '../support/processes.ts'
 import { reportSkip } from '../support/skip.ts'
-import { djangoSite, expressSessions, monitoring, nextCacheHandler, Programs, rateLimiter } from './applications.ts'
+import {
+  djangoSite,
+  expressSessions,
+  monitoring,
+  nextCacheHandler,
+  oneRelease,
+  Programs,
+  rateLimiter,
+} from './applications.ts'
 import { type Callers, ROLLS, rollUnderCalls } from './roll/roll.ts'
 import { openService } from './service.ts'
 import { type Command, UPSTASH_FOR_NODE, UPSTASH_FOR_PYTHON, upstashVariables } from './upstash/programs.ts'
@@ -81,7 +89,7 @@ const ECOSYSTEMS: readonly Ecosystem[] = [
     name: 'Node.js',
     lockFile: 'package-lock.json',
     install: [['npm', 'ci', '--no-audit', '--no-fund', '--loglevel=error']],
-    applications: [expressSessions, rateLimiter, nextCacheHandler],
+    applications: [expressSessions, oneRelease, rateLimiter, nextCacheHandler],
     callers: { command: [process.execPath, 'roll/callers.mjs'], libraries: ['node-redis', 'ioredis'] },
     tests: {
       command: [process.execPath, '--test-reporter=tap', '--test-force-exit', 'libraries.test.mjs'],
