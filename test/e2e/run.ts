@@ -18,6 +18,7 @@ import { allDeleted } from './scenarios/delete-all.ts'
 import { podDeleted } from './scenarios/delete-pod.ts'
 import { foundByDns } from './scenarios/dns.ts'
 import { documentedCommands } from './scenarios/documentation.ts'
+import { evictableDatabases } from './scenarios/evictable-databases.ts'
 import { memoryFilled } from './scenarios/full-memory.ts'
 import { rolledWhenFull } from './scenarios/full-roll.ts'
 import { grpcServed } from './scenarios/grpc.ts'
@@ -118,6 +119,7 @@ const SCENARIOS: readonly Scenario[] = [
   volumesAdded,
   backupRestored,
   queueRestored,
+  evictableDatabases,
   autoscaled,
 ]
 const CONNECTIONS = 12
