@@ -27,7 +27,7 @@ test('a script that finds a further key runs and publishes exactly once', () => 
   let calls = 0
   for (const via of scene.members) {
     assert.is(scene.last(via, script(code, [own], other)), `$1 ${++calls}`)
-    assert.is(scene.last(via, `WATCH ${own}`, ...multi(script(code, [own], other))), `*1 $1 ${++calls}`)
+    assert.is(scene.last(via, `WATCH ${own}`, ...multi(script(code.replace('pcall', 'call'), [own], other))), `*1 $1 ${++calls}`)
   }
   scene.run.clock.advance(100)
   assert.equal([scene.last(scene.members[0], `GET ${other}`), messages], [`$1 ${calls}`, calls])

@@ -874,9 +874,9 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'a script changes a key that another transaction has locked',
     rewrites: [
       {
-        file: 'cache/locks/primary/beside-locks.ts',
-        find: 'lockedKeys.conflicts(',
-        replace: 'false && lockedKeys.conflicts(',
+        file: 'cache/execute/direct-attempt.ts',
+        find: 'locks.keys.conflicts(',
+        replace: 'false && locks.keys.conflicts(',
       },
     ],
     file: 'lock-bystanders.test.ts',

@@ -75,7 +75,7 @@ export function commandRoutes(commands: CommandContext): Route[] {
       ...common,
       path: '/pipeline',
       operationId: 'runPipeline',
-      summary: 'Executes several Redis commands in order',
+      summary: 'Executes a pipeline of Redis commands',
       description: 'A command that fails does not stop the others. Other clients can write in between.',
       body: COMMANDS_BODY,
       responses: [REPLIES],
