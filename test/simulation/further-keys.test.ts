@@ -27,7 +27,10 @@ test('a script that finds a further key runs and publishes exactly once', () => 
   let calls = 0
   for (const via of scene.members) {
     assert.is(scene.last(via, script(code, [own], other)), `$1 ${++calls}`)
-    assert.is(scene.last(via, `WATCH ${own}`, ...multi(script(code.replace('pcall', 'call'), [own], other))), `*1 $1 ${++calls}`)
+    assert.is(
+      scene.last(via, `WATCH ${own}`, ...multi(script(code.replace('pcall', 'call'), [own], other))),
+      `*1 $1 ${++calls}`,
+    )
   }
   scene.run.clock.advance(100)
   assert.equal([scene.last(scene.members[0], `GET ${other}`), messages], [`$1 ${calls}`, calls])
@@ -91,24 +94,14 @@ test('keys that seem missing lock no limit away, and count neither as misses nor
   scene.run.close()
 })
 
-test('a limit in a script stops the later writes of its transaction in other slots', () => {
+test('a script reads many large values in a few round trips', () => {
   const scene = new TransactionScene('cache')
-  const [via, first, second] = scene.members
-  const [source, target] = [scene.keyAt(first), scene.keyAt(second)]
-  const tooLarge = script("return redis.call('SETRANGE', KEYS[1], 400000000, 'x')", [target])
-  assert.match(
-    scene.last(via, `SET ${source} 1`, ...multi(tooLarge, `DEL ${source}`)),
-    /^\*2 -OVERLIMIT .* -OVERLIMIT /,
-  )
-  assert.is(scene.last(via, `GET ${source}`), '$1 1')
-  scene.run.close()
-})
-
-test('a transaction with a script that is too large for copies is executed in parts', () => {
-  const scene = new TransactionScene('cache')
-  const pairs = Array.from({ length: MAX_LOCKED_KEYS }, (_, i) => [`key${i}`, '1'])
-  const count = script("return redis.call('INCR', KEYS[1])", ['count'])
-  assert.is(scene.last(scene.members[0], ...multi(['MSET', ...pairs.flat()], count)), '*2 +OK :1')
+  const [via] = scene.members
+  const keys = Array.from({ length: 400 }, (_, i) => `page${i}`)
+  for (const key of keys) scene.last(via, `SETRANGE ${key} 99999 x`)
+  scene.setRoundTrip(100)
+  const code = "local sum = 0 for i = 1, #KEYS do sum = sum + #redis.call('GET', KEYS[i]) end return sum"
+  assert.is(scene.last(via, script(code, keys)), ':40000000')
   scene.run.close()
 })
 

@@ -22,16 +22,8 @@ export function wayOfCommand(session: Session, one: UnitCommand): Way {
   })
 }
 
-/**
- * Returns the way of the commands of a transaction. Scripts need working copies, on which they can
- * find further keys and be cancelled, unless the transaction `isTooLarge` for those.
- */
-export function wayOfUnit(
-  session: Session,
-  commands: readonly UnitCommand[],
-  watches: readonly Watch[],
-  isTooLarge: boolean = false,
-): Way {
+/** Returns the way of the commands of a transaction. */
+export function wayOfUnit(session: Session, commands: readonly UnitCommand[], watches: readonly Watch[]): Way {
   const { cluster, limits } = session.cache
   const isOpenEnded = commands.some((one) => findsKeys(session, one))
   const isSpread = isOpenEnded || !(cluster.alone || isOnOneSlot(commands, watches))
@@ -39,7 +31,6 @@ export function wayOfUnit(
     isSpread &&
     !isOpenEnded &&
     watches.length === 0 &&
-    (isTooLarge || !commands.some(({ script }) => script) || commands.some(listsDatabase)) &&
     commands.every(isDivisibleCommand) &&
     !writesAfterLongKey(commands, limits)
   return wayOf({
@@ -61,11 +52,6 @@ export function isOnOneSlot(commands: readonly UnitCommand[], watches: readonly 
     return slot !== null && slot === first
   }
   return commands.every((one) => isFirst(slotOfCommand(one))) && watches.every(({ key }) => isFirst(slotOf(key)))
-}
-
-/** Whether the command is a script that may need a whole unsharded database. */
-function listsDatabase({ command, args, database, script }: UnitCommand): boolean {
-  return script !== undefined && !isSharded(database) && (script.listsKeys || keyAfter(command.row, args, 0) === 0)
 }
 
 function isDivisibleCommand(one: UnitCommand): boolean {

@@ -103,7 +103,7 @@ const CHANGES_SESSION: ReadonlySet<string> = new Set(['select', 'readonly', 'rea
 const UNKNOWN_COMMAND = 'ERR Unknown Redis command called from script'
 export const NOT_LOCAL: string = overLimit(
   'Script attempted to access a non local key in a cluster node: ' +
-    'its keys are too many or too large to lock. Use the store profile or the unshardedDatabases option',
+    'declare it in KEYS, or use the store profile or the unshardedDatabases option',
 )
 const NOT_LOCAL_REPLY = errorReply(NOT_LOCAL)
 const WAITS = overLimit(

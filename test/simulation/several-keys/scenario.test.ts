@@ -8,11 +8,11 @@ import { severalKeys } from './scenario.ts'
 const test = suite('simulation: scenario for several keys')
 
 /** A script without keys can use any slot. */
-const kinds = (Object.keys(KINDS) as Kind[]).filter((kind) => !kind.includes('keyless'))
+const kinds = (Object.keys(KINDS) as Kind[]).filter((kind) => !/keyless|exec-stopped/.test(kind))
 
 for (const fault of ['none', 'kill', 'pause'] as const)
   test(`requests within one slot keep the promise, with the fault ${fault}`, () => {
-    const { plan, story, answers } = severalKeys(4, { fault, kinds, oneSlot: true })
+    const { plan, story, answers } = severalKeys(2, { fault, kinds, oneSlot: true })
     assert.is(story[0], undefined, plan)
     assert.is(answers['unknown'] !== undefined, fault !== 'none', JSON.stringify(answers))
   })

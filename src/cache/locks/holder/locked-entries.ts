@@ -229,6 +229,16 @@ export class LockedEntries
     return this.commands.collections.get(this.#entries.get(key.toString('latin1', keyStart, keyEnd))?.value ?? NO_BYTES)
   }
 
+  /**
+   * Ends the attempt, and asks for all remote strings. A script that reads one usually reads all.
+   */
+  needStrings(): never {
+    for (const remote of this.#remote.values())
+      if (!isCollection(remote.entry.kind) && this.commands.collections.has(remote.entry.value)) remote.needValue()
+    this.attempt.isVoid = true
+    throw NOT_LOCKED
+  }
+
   mayHaveLeases(): boolean {
     return this.#hasLeases
   }
@@ -319,6 +329,7 @@ export class LockedRunner extends OperationRunner {
     const remote = this.#entries.remoteAt(operation)
     if (remote === undefined || !needsValue(operation, remote.entry))
       return Object.assign(super.run(operation, slot), { nowMs: this.nowMs() })
+    if (!isCollection(remote.entry.kind)) this.#entries.needStrings()
     remote.needValue()
     // The operation needs the whole value, which is still at its primary. The value will
     // be fetched before the transaction is executed again. Until then, answer as if the key did not

@@ -7,8 +7,8 @@
  * check, because the holder has checked all primaries.
  *
  * Large collections are not sent. The primary executes commands on them speculatively, and the
- * holder sends their changes as deltas. A script with many values gets them only on demand, because
- * it often just deletes them.
+ * holder sends their changes as deltas. A script gets values beyond `MAX_LOCKED_BYTES` only on
+ * demand, because it often just deletes them.
  */
 
 import { MAX_COLLECTION_BYTES, SpeculativeRunner } from '../../../collections/index.ts'
@@ -24,14 +24,7 @@ import type { Context } from '../../context.ts'
 import { unchangedError } from '../../execute/executor.ts'
 import type { Write, WriteGate } from '../../execute/write-gate.ts'
 import type { AckMode } from '../../operation.ts'
-import {
-  EAGER_COPIES_BYTES,
-  MAX_COPIED_COLLECTION_BYTES,
-  MAX_LOCKED_BYTES,
-  MAX_LOCKED_KEYS,
-  MAX_WRITTEN_BYTES,
-  MIN_REMOTE_BYTES,
-} from '../../options.ts'
+import { MAX_COPIED_COLLECTION_BYTES, MAX_LOCKED_BYTES, MAX_LOCKED_KEYS, MAX_WRITTEN_BYTES } from '../../options.ts'
 import type { Reply } from '../../remote/call-codecs.ts'
 import {
   EXTEND_LOCK,
@@ -129,7 +122,7 @@ export class CopyServer {
     const copyOf = (key: Buffer): Entry[] => {
       if (!store.peek(key, 0, key.length, found)) return []
       const valueBytes = found.valueEnd - found.valueStart
-      const isBulk = takesRemoteStrings && bytes > EAGER_COPIES_BYTES && valueBytes > MIN_REMOTE_BYTES
+      const isBulk = takesRemoteStrings && bytes > MAX_LOCKED_BYTES && valueBytes > 0
       if (isBulk || (isCollection(found.kind) && valueBytes > MAX_COPIED_COLLECTION_BYTES)) {
         remote.push({ entry: found.copy(false).copyTags(found), bytes: valueBytes })
         return []
