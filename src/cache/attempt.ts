@@ -13,6 +13,15 @@ import { EFFECT_BYTES, MAX_EFFECTS_BYTES } from './options.ts'
  */
 export type ScriptKeys = 'confined' | 'may-find' | 'finds'
 
+export function findsKeys(scriptKeys: ScriptKeys | undefined): boolean {
+  return scriptKeys !== undefined && scriptKeys !== 'confined'
+}
+
+export const SCRIPT_STOPPED: CacheError = new CacheError(
+  'COMMAND_TOO_COSTLY',
+  'a script was stopped at its limit of time, memory or keys: nothing was written',
+)
+
 /** What an operation of a void attempt throws. One object, because a stack trace is expensive. */
 export const NOT_LOCKED: CacheError = new CacheError('TRY_AGAIN', 'the key is not locked yet')
 
@@ -20,6 +29,8 @@ export const NOT_LOCKED: CacheError = new CacheError('TRY_AGAIN', 'the key is no
 export class Attempt {
   /** True on working copies, where the same commands must be called in each attempt. */
   readonly isOnCopies: boolean = false
+  /** True if the writes are undone in any case, because the attempt only looks for obstacles. */
+  readonly isTrial: boolean = false
   /** Whether operations may use keys that the request does not name. */
   findsKeys = false
   /** True once it is certain that the request will be attempted again. It should end soon. */
@@ -39,6 +50,9 @@ export class Attempt {
     this.isCancelled = this.isRevocable
     return this.isCancelled
   }
+
+  /** Called when a limit has refused a command, and with it the later writes of its transaction. */
+  noteLimit(): void {}
 
   /** Lets the writes so far stand, before something that cannot be undone. False if impossible. */
   settle(): boolean {

@@ -174,7 +174,10 @@ export class Database implements Cache {
   }
 
   executeParts(request: PartedRequest): void {
-    this.#cache.executeParts({ ...request, run: (execute) => request.run(this.#executeStored(execute)) })
+    this.#cache.executeParts({
+      ...request,
+      run: (execute, attempt) => request.run(this.#executeStored(execute), attempt),
+    })
   }
 
   handleAtomic(handler: AtomicHandler): void {

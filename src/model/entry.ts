@@ -97,3 +97,8 @@ export class Entry extends Item {
     return this.expiresAtMs !== NEVER && this.expiresAtMs <= nowMs
   }
 }
+
+/** Returns the key of an entry as latin1, for use in a `Map`. */
+export function nameOf({ key, keyStart, keyEnd }: Entry): string {
+  return key.toString('latin1', keyStart, keyEnd)
+}

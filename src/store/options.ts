@@ -189,10 +189,3 @@ export const IMAGE_BYTES = 96 * 1024 * 1024
  */
 export const IMAGE_PAGE_BYTES = 256 * 1024
 export const IMAGE_STEPS = 10_000
-
-/**
- * Limit for the former values that a script keeps, so that its writes can be undone (`undo.ts`). It
- * covers the largest collection. Higher: a script may need more memory beyond the limit of the
- * store.
- */
-export const MAX_UNDO_BYTES = 64 * 1024 * 1024

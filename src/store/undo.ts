@@ -12,14 +12,13 @@
 import { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { garbage } from '../lib/garbage.ts'
 import type { Delta } from '../model/delta.ts'
-import { Entry } from '../model/entry.ts'
+import { Entry, nameOf } from '../model/entry.ts'
 import { decodeEntry, encodeEntry } from '../model/entry-codec.ts'
 import { isPatch, visitPieces } from '../model/patch.ts'
 import { slotOf } from '../model/slot.ts'
 import type { StoreLog } from '../model/store-log.ts'
 import { UndoLog } from '../model/undo-log.ts'
 import { compareStamps, type Stamp, type Version, ZERO_STAMP } from '../model/version.ts'
-import { MAX_UNDO_BYTES } from './options.ts'
 
 /** Something that buffers the writes of a unit on their way out. */
 export interface UndoneOutput {
@@ -79,6 +78,7 @@ export class Undo {
   readonly #edited = new Map<string, Edited>()
   readonly #alsoRevert: (() => void)[] = []
   readonly #found = new Entry()
+  #maxBytes = 0
   /** An entry with a higher stamp was written since `begin`, so its key has been saved. */
   #highest: Stamp = ZERO_STAMP
 
@@ -87,14 +87,15 @@ export class Undo {
     this.#onDrop = onDrop
   }
 
-  /** False once the former entries have exceeded `MAX_UNDO_BYTES`. */
+  /** False once the former entries have exceeded their limit. */
   get canRevert(): boolean {
-    return this.isOpen && this.bytes <= MAX_UNDO_BYTES
+    return this.isOpen && this.bytes <= this.#maxBytes
   }
 
   /** Call this within an atomic unit, and `keep` or `revert` before the unit ends. */
-  begin(): void {
+  begin(maxBytes: number): void {
     this.isOpen = true
+    this.#maxBytes = maxBytes
     this.#highest = this.#store.highestStamp
     this.#store.log?.mark()
     this.output?.mark()
@@ -262,8 +263,4 @@ export class Undo {
 function* recordsOf(chunk: Buffer): Generator<readonly [Kind, Entry]> {
   for (const reader = new ByteReader(chunk); reader.remaining > 0; )
     yield [KINDS[reader.u8()] as Kind, decodeEntry(reader, new Entry())]
-}
-
-function nameOf({ key, keyStart, keyEnd }: Entry): string {
-  return key.toString('latin1', keyStart, keyEnd)
 }

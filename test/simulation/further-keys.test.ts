@@ -94,6 +94,43 @@ test('keys that seem missing lock no limit away, and count neither as misses nor
   scene.run.close()
 })
 
+test('a transaction over several slots is whole, although its scripts run at their primaries', () => {
+  const scene = new TransactionScene('cache')
+  const [via, first, second] = scene.members
+  const [source, target, other] = [scene.keyAt(first), scene.keyAt(second), scene.keyAt(via)]
+  let messages = 0
+  via.node.cache.cluster.subscribe(() => ++messages)
+  const exec = (code: string): string[] => {
+    const one = script(`redis.call('INCR', KEYS[1]) redis.call('PUBLISH', 'news', 'x') ${code}`, [target], other)
+    const reply = scene.last(via, `MSET ${source} 1 ${target} 0 ${other} 0`, ...multi(one, `DEL ${source}`))
+    scene.run.clock.advance(100)
+    return [
+      reply.replace(/(-OVERLIMIT)[^-]*/g, '$1'),
+      `${scene.last(via, `MGET ${source} ${target} ${other}`)} ${messages}`,
+    ]
+  }
+  assert.equal(exec("return string.rep('x', 2^30)"), ['-OVERLIMIT', '*3 $1 1 $1 0 $1 0 0'])
+  assert.equal(exec('return 7'), ['*2 :7 :1', '*3 $-1 $1 1 $1 0 1'])
+  assert.equal(exec("return redis.call('INCR', ARGV[1])"), ['*2 :1 :1', '*3 $-1 $1 1 $1 1 2'])
+  assert.equal(exec("return redis.call('SETRANGE', KEYS[1], 400000000, 'x')"), [
+    '*2 -OVERLIMIT-OVERLIMIT',
+    '*3 $1 1 $1 1 $1 0 3',
+  ])
+  scene.run.close()
+})
+
+test('a transaction with thousands of scripts that publish has no limit of copies', () => {
+  const scene = new TransactionScene('cache')
+  const [eval_, code] = script("redis.call('PUBLISH', 'news', 'x') return redis.call('INCR', KEYS[1])", []) as [
+    string,
+    string,
+  ]
+  const scripts = Array.from({ length: 4500 }, (_, i) => [eval_, code, '1', `key${i % 100}`])
+  assert.not.match(scene.last(scene.members[0], ...multi(...scripts)), '-')
+  assert.is(scene.last(scene.members[1], 'GET key7'), '$2 45')
+  scene.run.close()
+})
+
 test('a script reads many large values in a few round trips', () => {
   const scene = new TransactionScene('cache')
   const [via] = scene.members

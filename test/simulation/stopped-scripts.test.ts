@@ -123,6 +123,18 @@ test('what a stopped script has evicted stays evicted on all members', () => {
   scene.close()
 })
 
+test('a stopped script that has written more than a backlog costs no earlier write in a crash', () => {
+  const scene = new TransactionScene('cache')
+  const [primary, via] = scene.membersFor('{a}')
+  const copies = `for i = 1, 80 do redis.call('COPY', '{a}large', '{a}copy', 'REPLACE') end ${STOP}`
+  const client = scene.connect(primary)
+  scene.ask(client, ['SETRANGE {a}large 999999 x'])
+  assert.is(scene.ask(client, ['SET {a}small 1', script(copies, '{a}')])[0], '+OK')
+  scene.run.kill(primary.name)
+  assert.is(scene.last(via, 'GET {a}small'), '$1 1')
+  scene.run.close()
+})
+
 test('a stopped script neither publishes nor aborts the transaction of a watcher', () => {
   const scene = new TransactionScene('cache')
   for (const keys of [['{a}1', '{a}2'], scene.members.slice(1).map((member) => scene.keyAt(member))]) {

@@ -28,6 +28,8 @@ export interface Part {
   readonly stores: boolean
   /** True if the part may use keys of its slot that `keys` does not list, as a script may. */
   readonly usesOtherKeys: boolean
+  /** True if the part must be tried before the commit (`TrialAttempt`). */
+  readonly hasScript?: boolean
   /** True if `encode` returns operations (`operation-parts.ts`), not a body for `AtomicHandler`. */
   readonly isOperations: boolean
   /** False if the request can succeed without `onResult`, provided that the part was executed. */

@@ -15,7 +15,7 @@ import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CacheError } from '../../model/errors.ts'
 import { databaseOf } from '../../model/stored-key.ts'
 import { Timing } from '../../model/timing.ts'
-import { type Attempt, FINAL_ATTEMPT, type ScriptKeys } from '../attempt.ts'
+import { type Attempt, FINAL_ATTEMPT, findsKeys, type ScriptKeys } from '../attempt.ts'
 import type { AtomicHandler, AtomicRequest, Execute } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { DirectAttempt, type Obstacle } from '../execute/direct-attempt.ts'
@@ -239,10 +239,14 @@ export class AtomicRequests {
   /** Returns `null` if nothing of the request can have to be undone. */
   #attemptOf({ scriptKeys, isReadOnly }: DirectRequest, { slots, isBesideLocks }: Execution): DirectAttempt | null {
     if (scriptKeys === undefined && !isBesideLocks) return null
-    const findsKeys = scriptKeys !== undefined && scriptKeys !== 'confined'
+    const finds = findsKeys(scriptKeys)
     const isAlone = this.#context.ownership.otherMembers().length === 0
     const locks = isBesideLocks ? { keys: this.#router.lockedKeys, writes: !isReadOnly } : null
-    return new DirectAttempt(this.#context, { slots: findsKeys && !isAlone ? new Set(slots) : null, locks, findsKeys })
+    return new DirectAttempt(this.#context, {
+      slots: finds && !isAlone ? new Set(slots) : null,
+      locks,
+      findsKeys: finds,
+    })
   }
 
   /**

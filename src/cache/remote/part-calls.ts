@@ -57,6 +57,8 @@ export interface PartsCall {
   readonly record?: Buffer | undefined
   /** For a new lock. If a value has the size of its guard, the primary executes nothing. */
   readonly guards?: readonly Guard[] | undefined
+  /** If true, the parts are only tried (`TrialAttempt`), and their results are empty. */
+  readonly isTrial?: boolean | undefined
   /** For a new lock with parts that write. See `HybridClock.sentMs`. */
   readonly sentMs?: number | undefined
 }
@@ -69,6 +71,7 @@ export interface PartResults {
   /** If one of these is true in the response to a request for a lock, no part was executed. */
   readonly isFull: boolean
   readonly isDiskFailing: boolean
+  /** Also after a trial that has met an obstacle. Only working copies can execute the request. */
   readonly isNearLimit?: boolean | undefined
   /** See `Locked.recovers`. */
   readonly recovers?: boolean | undefined
@@ -88,6 +91,7 @@ const KEEPS_LOCK = 2
 const HAS_RECORD = 4
 const HAS_GUARDS = 8
 const HAS_TIME = 16
+const TRIAL = 32
 const NO_TOUCH = 1
 const REFUSES_VALUES = 2
 const REPEAT = 4
@@ -101,12 +105,27 @@ const HEAD_BYTES = 96
 const PART_HEAD_BYTES = 8
 
 const request: Codec<PartsCall> = {
-  encode: ({ id, slots, keyHashes, waitMs, writes, keepsLock, ack, heardBytes, parts, record, guards, sentMs }) => {
+  encode: ({
+    id,
+    slots,
+    keyHashes,
+    waitMs,
+    writes,
+    keepsLock,
+    ack,
+    heardBytes,
+    parts,
+    record,
+    guards,
+    sentMs,
+    isTrial,
+  }) => {
     const bytes = parts.reduce(
       (sum, { body }) => sum + PART_HEAD_BYTES + body.length,
       HEAD_BYTES + 2 * slots.length + 4 * keyHashes.length + (record?.length ?? 0),
     )
-    const appended = (record ? HAS_RECORD : 0) | (guards ? HAS_GUARDS : 0) | (sentMs ? HAS_TIME : 0)
+    const appended =
+      (record ? HAS_RECORD : 0) | (guards ? HAS_GUARDS : 0) | (sentMs ? HAS_TIME : 0) | (isTrial ? TRIAL : 0)
     const writer = new ByteWriter(bytes).text(id).u8((writes ? WRITES : 0) | (keepsLock ? KEEPS_LOCK : 0) | appended)
     writeSlots(writer.u8(ack).u32(waitMs).u48(heardBytes), slots)
     writer.u32(keyHashes.length)
@@ -148,6 +167,7 @@ const request: Codec<PartsCall> = {
     if ((flags & HAS_RECORD) !== 0) Object.assign(call, { record: reader.block() })
     if ((flags & HAS_GUARDS) !== 0) Object.assign(call, { guards: readGuards(reader) })
     if ((flags & HAS_TIME) !== 0) Object.assign(call, { sentMs: reader.u48() })
+    if ((flags & TRIAL) !== 0) Object.assign(call, { isTrial: true })
     return call
   },
 }

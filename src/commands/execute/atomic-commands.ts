@@ -10,7 +10,7 @@
  *     result    u8 0, 1 if a watched key has changed, 2 after an exception, or 3 if a script was
  *               stopped and all writes were undone | block replies
  */
-import { FINAL_ATTEMPT } from '../../cache/attempt.ts'
+import { type Attempt, SCRIPT_STOPPED } from '../../cache/attempt.ts'
 import type { AtomicRequest, Cache, Execute } from '../../cache/cache.ts'
 import { ReadCheck } from '../../cache/locks/read-check.ts'
 import { executeMany } from '../../cache/many-operations.ts'
@@ -30,7 +30,7 @@ import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../../lib/byte
 import type { Logger } from '../../lib/logger.ts'
 import { budget, Cost } from '../../model/command-budget.ts'
 import { CacheError, type Done, failureOf, isLimit } from '../../model/errors.ts'
-import { isSharded, slotOf } from '../../model/slot.ts'
+import { slotOf } from '../../model/slot.ts'
 import { DATABASES } from '../../model/stored-key.ts'
 import { rethrowIfFatal } from '../../requests/error-boundary.ts'
 import { MAX_MEMORY_BYTES, TimeBudget } from '../../scripting/index.ts'
@@ -51,6 +51,7 @@ import {
   findsKeys,
   isRepeatable,
   keysOf,
+  leavesSlot,
   mayWrite,
   storedKeysOf,
   type UnitCommand,
@@ -80,10 +81,6 @@ const SCRIPT_REPLY_BYTES = MAX_MEMORY_BYTES / 2
 
 /** A script without keys has called a command that asks all members. Nothing was written. */
 export const ASKS_MEMBERS: CacheError = new CacheError('TRY_AGAIN', 'the script needs all members')
-const SCRIPT_STOPPED = new CacheError(
-  'COMMAND_TOO_COSTLY',
-  'a script was stopped at its limit of time, memory or keys: nothing was written',
-)
 
 export interface AtomicCall {
   readonly session: Session
@@ -202,11 +199,16 @@ export class AtomicCommands {
     advance(null)
   }
 
-  /** Executes commands without scripts, for a request that could not be executed in parts. */
-  runWhole({ session, protocol, commands }: AtomicCall, execute: Execute): readonly Buffer[] | null {
-    const unit = { execute, database: session.database, spansSlots: true, attempt: FINAL_ATTEMPT }
+  /** Executes a request that could not be executed in parts. */
+  runWhole(
+    { session, protocol, commands }: AtomicCall,
+    execute: Execute,
+    attempt: Attempt,
+  ): readonly Buffer[] | CacheError {
+    const unit = { execute, database: session.database, spansSlots: true, attempt }
     const result = this.#guarded(() => this.#execute({ protocol, commands, watches: [] }, session.cache, unit))
-    return typeof result === 'number' ? null : result
+    if (typeof result !== 'number') return result
+    return result === STOPPED ? SCRIPT_STOPPED : new CacheError('INTERNAL', 'internal error')
   }
 
   run(call: AtomicCall, done: AtomicDone): void {
@@ -231,7 +233,7 @@ export class AtomicCommands {
       keys: [],
       storedKeys: keys,
       keyUse: keyUseOf(call, keys),
-      scriptKeys: !hasScript ? undefined : keyless !== undefined || leavesSlot(commands) ? 'finds' : 'may-find',
+      scriptKeys: !hasScript ? undefined : keyless !== undefined || commands.some(leavesSlot) ? 'finds' : 'may-find',
       bytes: requestBytes,
       stores: commands.some(({ command, script }) => command.ifFull !== 'try' || script?.readOnly === false),
       isReadOnly: !writes,
@@ -340,12 +342,9 @@ export class AtomicCommands {
       refusesWrites ||= error !== null && (isOverLimit || isLimitError(error))
       replies.push(one)
     }
+    if (refusesWrites) unit.attempt.noteLimit()
     return replies
   }
-}
-
-function leavesSlot(commands: readonly UnitCommand[]): boolean {
-  return commands.some(({ script, database }) => script?.leavesSlot && isSharded(database))
 }
 
 function keyUseOf({ session, commands, route }: AtomicCall, keys: readonly Buffer[]): AtomicRequest['keyUse'] {

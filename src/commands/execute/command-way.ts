@@ -4,7 +4,7 @@ import { type Way, wayOf } from '../../cache/locks/way.ts'
 import { isSharded, slotOf } from '../../model/slot.ts'
 import type { Session, Watch } from '../session/session.ts'
 import { keyAfter } from '../table/key-positions.ts'
-import { findsKeys, mayWrite, slotOfCommand, type UnitCommand } from './unit-command.ts'
+import { findsKeys, leavesSlot, mayWrite, slotOfCommand, type UnitCommand } from './unit-command.ts'
 
 /** Returns the way of a command outside a transaction. */
 export function wayOfCommand(session: Session, one: UnitCommand): Way {
@@ -56,7 +56,7 @@ export function isOnOneSlot(commands: readonly UnitCommand[], watches: readonly 
 
 function isDivisibleCommand(one: UnitCommand): boolean {
   const { action } = one.command
-  return (action.kind === 'many' && !action.atomic) || slotOfCommand(one) !== null
+  return (action.kind === 'many' && !action.atomic) || (slotOfCommand(one) !== null && !leavesSlot(one))
 }
 
 /** Whether a write follows a key that will be refused. In another slot, it would be executed. */

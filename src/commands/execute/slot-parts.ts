@@ -3,6 +3,7 @@
  * (`cache/locks/request.ts`). A command such as MSET becomes one command for each of its slots, and
  * their replies are joined. Every other command must have all its keys in one slot.
  */
+import type { Attempt } from '../../cache/attempt.ts'
 import type { Execute, PartedRequest } from '../../cache/cache.ts'
 import type { Guard, Part } from '../../cache/locks/request.ts'
 import { CacheError } from '../../model/errors.ts'
@@ -34,6 +35,7 @@ class SlotPart implements Part {
   writes = false
   stores = false
   usesOtherKeys = false
+  hasScript = false
   readonly isOperations = false
   needsResult = false
   readonly guards: Guard[] = []
@@ -56,6 +58,7 @@ class SlotPart implements Part {
     this.writes ||= mayWrite(one)
     this.stores ||= command.row.flags.includes('denyoom')
     this.usesOtherKeys ||= usesOtherKeys(one)
+    this.hasScript ||= script !== undefined
     this.needsResult ||= command.name !== 'mset'
     for (const key of storedKeysOf(one)) this.keys.push(key)
     this.bytes += COMMAND_BYTES + (script?.bytes ?? 0)
@@ -90,8 +93,6 @@ export class SlotParts {
       const slot = slots[i] as number | null
       return slot === null ? this.#divide(one) : this.#partOf(slot).add(one)
     })
-    // On working copies, a script could not use the undeclared keys of its slot.
-    if (commands.some(({ script }) => script)) return
     const lastWrite = commands.findLastIndex(mayWrite)
     for (const [i, slot] of slots.entries())
       if (i < lastWrite && slot !== null)
@@ -108,22 +109,27 @@ export class SlotParts {
     const writes = parts.some((part) => part.writes)
     if (writes) session.writes(session.cache)
     for (const { slot } of writes ? parts : []) session.writtenSlots?.add(slot)
-    let repliesOf = (): readonly Buffer[] | null =>
-      parts.some(({ replies }) => replies === null) ? null : this.#replies.map((reply) => reply())
-    const run = (execute: Execute): void => {
+    let repliesOf = (): readonly Buffer[] | CacheError =>
+      parts.some(({ replies }) => replies === null)
+        ? new CacheError('INTERNAL', 'internal error')
+        : this.#replies.map((reply) => reply())
+    const run = (execute: Execute, attempt: Attempt): void => {
       const replies = atomic.runWhole(
         { session, protocol: this.#protocol, commands: this.#commands, watches: [] },
         execute,
+        attempt,
       )
       repliesOf = () => replies
     }
     const finish = (error: CacheError | null): void => {
-      const replies = error === null ? repliesOf() : []
-      done(replies === null ? new CacheError('INTERNAL', 'internal error') : error, replies ?? [])
+      const replies = error ?? repliesOf()
+      if (replies instanceof CacheError) done(replies, [])
+      else done(null, replies)
     }
     const [origin, isRepeat] = [tracking?.origin ?? '', repeat !== null]
     const client = { requester: session, room, timing, done: session.boundary.around(finish) }
-    return { parts, run, ack, origin, noTouch, isRepeat, isCounted: isRepeat, ...client }
+    const findsKeys = parts.some(({ hasScript }) => hasScript)
+    return { parts, run, findsKeys, ack, origin, noTouch, isRepeat, isCounted: isRepeat, ...client }
   }
 
   #partOf(slot: number): SlotPart {

@@ -79,6 +79,11 @@ export function locksFoundKeys({ cache }: Session, database: number, script: { r
   return isSharded(database) && (!cache.cluster.alone || script.listsKeys)
 }
 
+/** See `PreparedScript.leavesSlot`. */
+export function leavesSlot({ script, database }: UnitCommand): boolean {
+  return script?.leavesSlot === true && isSharded(database)
+}
+
 /** Whether all that a script does can be undone. With a whole database, it can also flush it. */
 export function isRepeatable({ cache }: Session, database: number): boolean {
   return isSharded(database) && !cache.cluster.alone

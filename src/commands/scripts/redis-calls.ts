@@ -269,7 +269,8 @@ export class RedisCalls {
     const { writer } = this.#reply.open(protocol)
     try {
       admitCall(session, command, args, readOnly)
-      atomic.time.writes ||= command.writes
+      // A trial gets less time than the execution after it, which must not be stopped.
+      atomic.time.writes ||= command.writes && !atomic.attempt.isTrial
       if (atomic.steps < Step.Other) atomic.steps |= INVALIDATION_STEPS.get(command.name) ?? Step.Other
       if (!atomic.attempt.findsKeys && !atomic.hasDatabase && !mayUseKeys(atomic, command, args)) {
         if (!atomic.wasConfined) this.#reportRefusal(context, args, NOT_LOCAL)

@@ -13,7 +13,7 @@
  * The budget for background work does not apply, because a starting member waits for its snapshots.
  */
 import { coalesced } from '../../lib/clock.ts'
-import type { Entry } from '../../model/entry.ts'
+import { type Entry, nameOf } from '../../model/entry.ts'
 import type { Context } from '../core/context.ts'
 import {
   CONGESTED_BYTES,
@@ -23,7 +23,7 @@ import {
   SNAPSHOT_MESSAGE_BYTES,
   SNAPSHOT_WINDOW_PARTS,
 } from '../options.ts'
-import { isLarge, nameOf } from '../stream/large-values.ts'
+import { isLarge } from '../stream/large-values.ts'
 import { ReplicaState, type ReplicationSender } from '../stream/sender.ts'
 
 /** The bytes and entries that this member has sent in snapshots to all members. */

@@ -13,10 +13,6 @@ export function isLarge({ bytes }: Entry): boolean {
   return bytes > SNAPSHOT_MESSAGE_BYTES
 }
 
-export function nameOf({ key, keyStart, keyEnd }: Entry): string {
-  return key.toString('latin1', keyStart, keyEnd)
-}
-
 export class LargeValues {
   readonly #bySlot = new Map<number, { readonly names: Set<string>; hasRefused: boolean }>()
 

@@ -160,7 +160,8 @@ export const KINDS = {
   'exec-write': ['multi', (of) => of.transaction()],
   'exec-xadd': ['multi', (of) => of.add()],
   'exec-script': ['multi', (of) => [of.change(), of.script(3), of.set()]],
-  'exec-stopped-script': ['multi', (of) => [of.change(), of.script(0, 'stopped'), of.set()]],
+  'exec-finding-script': ['multi', (of) => [of.change(), of.script(1), of.set()]],
+  'exec-stopped-script': ['multi', (of) => [of.change(), of.stoppedScript(), of.set()]],
   'exec-keyless-script': ['multi', (of) => [of.change(), of.script(0), of.set()]],
   watch: ['watch', (of) => [of.get(), ...of.transaction()]],
   'post-set': ['/set', (of) => [of.pairs('MSET')]],
@@ -179,6 +180,6 @@ export const MIXES: readonly (readonly Kind[])[] = [
   ['xadd', 'exec-xadd', 'xread'],
   ['change', 'lmove', 'exec-write', 'post-exec-write', 'exec-read', 'watch', 'get'],
   ['change', 'set', 'script', 'keyless-script', 'exec-script', 'exec-keyless-script', 'exec-read', 'exec-get'],
-  ['change', 'mset', 'finding-script', 'stopped-script', 'exec-stopped-script', 'exec-read'],
+  ['change', 'mset', 'finding-script', 'exec-finding-script', 'stopped-script', 'exec-stopped-script', 'exec-read'],
   Object.keys(KINDS) as Kind[],
 ]

@@ -58,8 +58,8 @@ export const SEVERAL_KEYS_MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'cache/execute/direct-attempt.ts',
-        find: 'if (this.isVoid || this.isCancelled) store',
-        replace: 'if (this.isCancelled) store',
+        find: 'if (this.isVoid || this.isCancelled ||',
+        replace: 'if (this.isCancelled ||',
       },
     ],
     file: 'further-keys.test.ts',
@@ -72,6 +72,12 @@ export const SEVERAL_KEYS_MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 1,
     severalKeys: { fault: 'none', kinds: 'stopped-script,exec-stopped-script,exec-get' },
+  },
+  'scripts-not-tried': {
+    consequence: 'a stopped script leaves the writes of its transaction in other slots',
+    rewrites: [{ file: 'commands/execute/slot-parts.ts', find: 'script !== undefined\n', replace: 'false\n' }],
+    seed: 1,
+    severalKeys: { fault: 'none', kinds: 'exec-finding-script,exec-stopped-script,exec-get' },
   },
   'undone-writes-replicated': {
     consequence: 'a replica keeps the writes of a stopped script',

@@ -65,7 +65,7 @@ export class Job {
 
   /** Only jobs of one kind form a group. Reads can start again after any failure, writes cannot. */
   get kind(): number {
-    return Number(this.parts === null) + 4 * Number(this.request.writes) + 8 * this.ack
+    return Number(this.parts === null) + 2 * Number(this.request.writes) + 4 * this.ack
   }
 
   /** The slot of each part, or else of each key. */

@@ -13,7 +13,7 @@
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { AtomicUnit } from '../../../model/atomic-unit.ts'
 import { Delta } from '../../../model/delta.ts'
-import { Entry, isCollection } from '../../../model/entry.ts'
+import { Entry, isCollection, nameOf } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
 import { isPatch, patchedCopy } from '../../../model/patch.ts'
 import { slotOf } from '../../../model/slot.ts'
@@ -354,10 +354,6 @@ function needsValue({ code, flags, condition }: Operation, { kind }: Entry): boo
   if (!isCollection(kind)) return code !== Op.Delete || condition !== Condition.Always || (flags & Flag.WantOld) !== 0
   if (operationRow(code)?.twoKeys) return true
   return code === Op.Get && (flags & (Flag.AnyType | Flag.NoValue)) === Flag.AnyType
-}
-
-function nameOf({ key, keyStart, keyEnd }: Entry): string {
-  return key.toString('latin1', keyStart, keyEnd)
 }
 
 /**

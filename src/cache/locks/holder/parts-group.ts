@@ -6,6 +6,9 @@
  * 2. Each primary executes its parts in the order of their requests, and releases its keys. A long
  *    list takes several calls.
  *
+ * Between these steps, the primaries try the parts with scripts. If one is stopped, its request
+ * fails. If one needs another slot or meets a limit, its request runs on working copies instead.
+ *
  * The last primary usually gets its parts with the request for its lock, which saves a round trip.
  * If the group only reads, all primaries do. Their results count once the last lock is granted.
  */
@@ -15,7 +18,7 @@ import { SlotSet } from '../../../model/slot-set.ts'
 import { notConfirmed, unchangedError } from '../../execute/executor.ts'
 import { AckMode } from '../../operation.ts'
 import { LOCK_RETRY_MS, MAX_GROUP_BYTES, MAX_GROUP_RESULT_BYTES } from '../../options.ts'
-import type { CallDone } from '../../remote/member-calls.ts'
+import { type CallDone, gather } from '../../remote/member-calls.ts'
 import { PARTS, type PartResults, type PartsCall, type PartsResponse, type SentPart } from '../../remote/part-calls.ts'
 import { MAX_UNIT_RESULT_BYTES } from '../../response-room.ts'
 import { hashOfKey } from '../primary/locked-keys.ts'
@@ -53,6 +56,8 @@ interface WithLock {
 export class PartsGroup extends GroupRun<PartsShare> implements Writer<PartsShare> {
   #withLock: WithLock | null = null
   #resultBytes = 0
+  /** The slots of the parts with scripts. */
+  readonly #triedSlots = new Set<number>()
 
   constructor(uses: GroupContext, group: Group, ended: (retry: Retry) => void) {
     super(uses, group, ended, (name) => new PartsShare(name))
@@ -66,22 +71,24 @@ export class PartsGroup extends GroupRun<PartsShare> implements Writer<PartsShar
         share.parts.push({ job, part, body: null })
         share.bytes += part.bytes
         share.writes ||= part.writes
+        if (part.hasScript) this.#triedSlots.add(part.slot)
       }
     }
-    this.lock(this.#askForLock, () => this.#commit())
+    this.lock(this.#askForLock, () => (this.#triedSlots.size > 0 ? this.#tryScripts() : this.#commit()))
   }
 
   readonly #askForLock: AskForLock<PartsShare> = (share, waitMs, locked) => {
     const fields = { slots: [...share.slots], keyHashes: keyHashesOf(share), guards: guardsOf(share), waitMs }
     const isNeeded = share.parts.every(({ job }) => !job.isAnswered)
     const isMixed = this.group.mixture === 'mixed'
-    if (isNeeded && this.writes && !isMixed && Commit.mayWriteWithLock(this.holder, share, this.ack)) {
+    const mayBegin = this.#triedSlots.size === 0
+    if (mayBegin && isNeeded && this.writes && !isMixed && Commit.mayWriteWithLock(this.holder, share, this.ack)) {
       this.#withLock = { fields: { ...fields, sentMs: this.uses.context.hybrid.sentMs() }, locked }
       this.#commit(share)
       return
     }
     const { primaries, shares } = this.holder
-    const reads = !this.writes && primaries.hasJustAnswered(share.name) ? sectionOf(share.parts, 0) : []
+    const reads = mayBegin && !this.writes && primaries.hasJustAnswered(share.name) ? sectionOf(share.parts, 0) : []
     const isDone = reads.length === share.parts.length && share === shares.at(-1)
     const call = { ...this.#callOf(share, reads, !isDone), ...fields }
     const timeoutMs = lockTimeoutMs(waitMs) + (reads.length > 0 ? this.uses.context.forwardTimeoutMs / 2 : 0)
@@ -118,6 +125,43 @@ export class PartsGroup extends GroupRun<PartsShare> implements Writer<PartsShar
     else
       for (const [term, slots] of response?.moved ?? [])
         this.uses.context.ownership.adoptTerms(new Map([[term, SlotSet.of(slots)]]))
+  }
+
+  #tryScripts(): void {
+    const { holder } = this
+    const { jobs } = this.group
+    const tryShare = (share: PartsShare, done: (verdict: PartsResponse | 'passed' | null) => void): void => {
+      // Version 0.8.0 would execute the parts.
+      const parts = share.parts.filter(
+        ({ job, part }) => share.recovers && !job.isAnswered && this.#triedSlots.has(part.slot),
+      )
+      const tryFrom = (first: number): void => {
+        if (first >= parts.length) done('passed')
+        else {
+          const call = { ...this.#callOf(share, sectionOf(parts, first), true), isTrial: true }
+          this.#send(share, call, this.uses.context.forwardTimeoutMs / 2, (_failure, response) => {
+            if (response === null || !('results' in response) || response.isNearLimit) done(response)
+            else this.uses.context.clock.queue.add(() => tryFrom(first + response.results.length))
+          })
+        }
+      }
+      tryFrom(0)
+    }
+    holder.keepLocks()
+    gather(holder.shares, tryShare, (all) => {
+      const others = all.filter((verdict) => verdict !== 'passed')
+      const error = others.find((verdict) => verdict instanceof CacheError)
+      const needsCopies = others.some((verdict) => verdict !== null && 'results' in verdict)
+      if (others.length === 0 && holder.isIntact) this.#commit()
+      else if (error === undefined && !needsCopies) this.retry()
+      else if (jobs.length > 1) this.dissolve()
+      else {
+        const job = jobs[0] as Job
+        if (needsCopies) job.parts = null
+        else job.answer(error as CacheError)
+        this.end()
+      }
+    })
   }
 
   #commit(last?: PartsShare): void {

@@ -7,13 +7,15 @@
  * stay locked, and the holder sends the remaining parts again.
  */
 import { CallKind } from '../../../generated/peer.ts'
+import { NO_BYTES } from '../../../lib/bytes.ts'
 import { ALL_PARTS } from '../../../model/commit-marks.ts'
 import { Entry } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
 import type { Term } from '../../../placement/index.ts'
-import { FINAL_ATTEMPT } from '../../attempt.ts'
+import { type Attempt, FINAL_ATTEMPT, SCRIPT_STOPPED } from '../../attempt.ts'
 import type { AtomicHandler, Execute } from '../../cache.ts'
 import type { Context } from '../../context.ts'
+import { TrialAttempt } from '../../execute/direct-attempt.ts'
 import type { Write, WriteGate } from '../../execute/write-gate.ts'
 import { Flag, Op } from '../../operation.ts'
 import { CONFIRM_SHARE, MAX_BATCH_EXECUTION_MS } from '../../options.ts'
@@ -38,7 +40,7 @@ export interface PartRunnerContext {
   readonly messages: MessageWait
   readonly atomicRequests: Pick<AtomicRequests, 'handler'>
   /** Calls `run` as one atomic unit on this member's store. */
-  readonly runUnit: (part: SentPart, run: (execute: Execute) => void) => void
+  readonly runUnit: (part: SentPart, run: (execute: Execute) => void, attempt: Attempt) => void
 }
 
 type Respond = (response: PartsResponse) => void
@@ -149,9 +151,33 @@ export class PartRunner {
       else if (!parts.every(({ slot }) => lock.slots.has(slot))) {
         locks.release(id)
         respond(new CacheError('CROSS_SLOT', 'a part of a request uses a slot that is not locked'))
-      } else if (record !== undefined && !records.accept(record)) respond(REFUSED)
+      } else if (call.isTrial) respond(this.#try(from, parts, lock))
+      else if (record !== undefined && !records.accept(record)) respond(REFUSED)
       else this.#answer(from, call, lock, respond)
     })
+  }
+
+  /** Tries the first of these parts, for `MAX_BATCH_EXECUTION_MS`. */
+  #try(from: string, parts: readonly SentPart[], lock: Lock): PartsResponse {
+    const { clock, store } = this.#context
+    const endMs = clock.now() + MAX_BATCH_EXECUTION_MS
+    const attempt = new TrialAttempt(this.#context)
+    const results: Buffer[] = []
+    store.unit.run(lock.wasFull ? 'undecided' : 'admitted', () => {
+      attempt.begin()
+      try {
+        for (const part of parts) {
+          attempt.enter(part.slot)
+          this.#resultOf(part, attempt)
+          results.push(NO_BYTES)
+          if (attempt.obstacle !== null || attempt.isCancelled || clock.now() > endMs) break
+        }
+      } finally {
+        attempt.end()
+      }
+    })
+    if (attempt.isCancelled && !attempt.isVoid) return SCRIPT_STOPPED
+    return { ...this.#resultsOf(from, results, null), isNearLimit: attempt.obstacle === 'other slot' }
   }
 
   #answer(from: string, call: PartsCall, lock: Lock, respond: Respond): void {
@@ -188,22 +214,27 @@ export class PartRunner {
     confirm((forwardTimeoutMs / 2) * CONFIRM_SHARE, confirmed, keepsLock ? [] : lock.slots)
   }
 
-  #resultOf(part: SentPart): Buffer {
+  #resultOf(part: SentPart, attempt: Attempt = FINAL_ATTEMPT): Buffer {
     const { noTouch, refusesValues, isOperations, body } = part
     const handler = this.#uses.atomicRequests.handler as AtomicHandler
     let result: Buffer = body
-    this.#uses.runUnit(part, (plain) => {
-      const adapted: Execute = (operation) => {
-        if (noTouch && (operation.code === Op.Get || operation.code === Op.ReadString)) operation.flags |= Flag.NoTouch
-        if (refusesValues) operation.maxResultBytes = 0
-        return plain(operation)
-      }
-      const execute = noTouch || refusesValues ? adapted : plain
-      // Only a script that is sent by itself can pause, so the handler's result is no promise.
-      result = isOperations
-        ? executeOperations(body, execute)
-        : (handler(body, NO_KEYS, execute, 0, FINAL_ATTEMPT) as Buffer)
-    })
+    this.#uses.runUnit(
+      part,
+      (plain) => {
+        const adapted: Execute = (operation) => {
+          if (noTouch && (operation.code === Op.Get || operation.code === Op.ReadString))
+            operation.flags |= Flag.NoTouch
+          if (refusesValues) operation.maxResultBytes = 0
+          return plain(operation)
+        }
+        const execute = noTouch || refusesValues ? adapted : plain
+        // Only a script that is sent by itself can pause, so the handler's result is no promise.
+        result = isOperations
+          ? executeOperations(body, execute)
+          : (handler(body, NO_KEYS, execute, 0, attempt) as Buffer)
+      },
+      attempt,
+    )
     return result
   }
 
