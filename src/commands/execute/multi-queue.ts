@@ -49,6 +49,7 @@ export class MultiQueue {
   #length = 0
   #bytes = 0
   #executionBytes = 0
+  #writes = false
   #aborted = false
 
   constructor(user: User | null, maxBytes: number, maxExecutionBytes: number) {
@@ -83,7 +84,7 @@ export class MultiQueue {
   }
 
   get writes(): boolean {
-    return this.#commands.some(({ writes }) => writes)
+    return this.#writes
   }
 
   /** The `Rank` of EXEC. */
@@ -106,6 +107,7 @@ export class MultiQueue {
   /** Makes EXEC fail, and frees the commands. */
   abort(): void {
     this.#aborted = true
+    this.#writes = false
     this.#commands = []
     this.#chunks = []
     this.#lastChunk = new ByteWriter()
@@ -147,6 +149,7 @@ export class MultiQueue {
       this.#lastChunk = new ByteWriter(packedBytes)
     }
     this.#commands.push(command)
+    this.#writes ||= command.writes
     this.#lastChunk.u32(args.count)
     for (let i = 0; i < args.count; i++) this.#lastChunk.block(args.buffer, args.start(i), args.end(i))
   }
