@@ -75,6 +75,11 @@ export class ScriptCache {
   readonly #clock: Clock
   /** The cached scripts by SHA-1, in the order of eviction. */
   readonly #scripts = new Map<string, Stored>()
+  /**
+   * The script of each length that was last looked up by its source. Comparing a source takes a
+   * small part of the time of its SHA-1.
+   */
+  readonly #byLength = new Map<number, Stored>()
   readonly #maxBytes: number
   #bytes = 0
   #loadedBytes = 0
@@ -102,6 +107,21 @@ export class ScriptCache {
     return stored?.script
   }
 
+  /** Like `get`, by the source of the script. */
+  find(body: Buffer): Script | undefined {
+    const stored = this.#storedAs(body)
+    if (stored !== undefined) stored.used = true
+    return stored?.script
+  }
+
+  #storedAs(body: Buffer): Stored | undefined {
+    const last = this.#byLength.get(body.length)
+    if (last?.script.body.equals(body)) return last
+    const stored = this.#scripts.get(hash('sha1', body))
+    if (stored !== undefined) this.#byLength.set(body.length, stored)
+    return stored
+  }
+
   /**
    * Adds a valid script that a client has sent with EVAL to this member's script cache, from which
    * it may later be evicted.
@@ -112,10 +132,7 @@ export class ScriptCache {
 
   /** Whether SCRIPT LOAD has memory for this script, or has already stored it. */
   hasSpace(body: Buffer): boolean {
-    return (
-      this.#loadedBytes + sizeOf(body) <= this.#maxBytes * LOADED_SHARE ||
-      this.#scripts.get(hash('sha1', body))?.loaded === true
-    )
+    return this.#loadedBytes + sizeOf(body) <= this.#maxBytes * LOADED_SHARE || this.#storedAs(body)?.loaded === true
   }
 
   /**
@@ -161,6 +178,7 @@ export class ScriptCache {
       this.#flushes++
       this.refusals = 0
       this.#scripts.clear()
+      this.#byLength.clear()
       this.#bytes = 0
       this.#loadedBytes = 0
     }
@@ -196,11 +214,10 @@ export class ScriptCache {
   }
 
   #add(body: Buffer, loaded: boolean): Script {
-    const sha = hash('sha1', body)
-    let stored = this.#scripts.get(sha)
+    let stored = this.#storedAs(body)
     if (stored === undefined) {
       stored = { script: parseScript(Buffer.from(body)), loaded: false, used: true }
-      this.#scripts.set(sha, stored)
+      this.#scripts.set(stored.script.sha, stored)
       this.#bytes += sizeOf(body)
     }
     if (loaded && !stored.loaded) {
@@ -213,7 +230,10 @@ export class ScriptCache {
       if (oldest.loaded || oldest === stored) continue
       this.#scripts.delete(name)
       if (oldest.used) this.#scripts.set(name, oldest)
-      else this.#bytes -= sizeOf(oldest.script.body)
+      else {
+        this.#bytes -= sizeOf(oldest.script.body)
+        this.#byLength.delete(oldest.script.body.length)
+      }
       oldest.used = false
     }
     return stored.script

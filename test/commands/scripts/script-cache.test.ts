@@ -1,4 +1,4 @@
-/** The memory limit of loaded scripts. */
+/** The memory limit of loaded scripts, and the search for a script by its source. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ScriptCache } from '../../../src/commands/scripts/script-cache.ts'
@@ -14,5 +14,25 @@ test('loaded scripts fill most of the given memory, and can then still be loaded
   assert.is(scripts.count, 20)
   assert.ok(scripts.hasSpace(body(0)))
 })
+
+test('a source finds its own script among others of its length', () => {
+  const scripts = new ScriptCache(localCache().cache, new FakeClock())
+  const sources = ['return 1', 'return 2']
+  for (const source of sources) scripts.keep(Buffer.from(source))
+  for (const source of [...sources, ...sources]) assert.is(scripts.find(Buffer.from(source))?.body.toString(), source)
+  assert.is(scripts.find(Buffer.from('return 3')), undefined)
+})
+
+for (const removal of ['a flush', 'its eviction']) {
+  test(`a source no longer finds its script after ${removal}`, () => {
+    const scripts = new ScriptCache(localCache().cache, new FakeClock())
+    const body = Buffer.from('return 1')
+    scripts.keep(body)
+    assert.ok(scripts.find(body))
+    if (removal === 'a flush') scripts.receive(Buffer.from('F'))
+    else for (let i = 0; i < 20; i++) scripts.keep(Buffer.from(`return ${i}`.padEnd(1_000_000)))
+    assert.is(scripts.find(body), undefined)
+  })
+}
 
 test.run()
