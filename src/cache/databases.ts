@@ -163,12 +163,11 @@ export class Database implements Cache {
   }
 
   atomically(request: AtomicRequest, unit?: PipelinedUnit): void {
+    const { storedKeys } = request
+    const own = request.keys.map((key) => storedKey(this.database, key))
+    const keys = storedKeys === undefined ? own : own.length === 0 ? storedKeys : own.concat(storedKeys)
     this.#cache.atomically(
-      {
-        ...request,
-        keys: request.keys.map((key) => storedKey(this.database, key)).concat(request.storedKeys ?? []),
-        run: (execute, attempt) => request.run(this.#executeStored(execute), attempt),
-      },
+      { ...request, keys, run: (execute, attempt) => request.run(this.#executeStored(execute), attempt) },
       unit,
     )
   }

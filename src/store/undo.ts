@@ -202,16 +202,17 @@ export class Undo {
     const { entry, length, pages } = edited
     this.#edited.delete(nameOf(stored))
     this.bytes -= pages.bytes
-    const record = this.#add('former', entry.setValue(stored.value, stored.valueStart, stored.valueStart + length))
-    if (record !== null) {
-      const { value, valueStart, valueEnd } = decodeEntry(new ByteReader(record, 1), entry)
+    const start = this.#add('former', entry.setValue(stored.value, stored.valueStart, stored.valueStart + length))
+    if (start !== null) {
+      const chunk = this.#writer.length > 0 ? this.#writer.view() : (this.#chunks.at(-1) as Buffer)
+      const { value, valueStart, valueEnd } = decodeEntry(new ByteReader(chunk, start + 1), entry)
       pages.of(value, valueStart, valueEnd).undo()
     }
     return true
   }
 
-  /** Returns the record if it has a value and is kept. Valid until the next call. */
-  #add(kind: Kind, entry: Entry): Buffer | null {
+  /** Returns the position of the record in the newest chunk, or `null` if it is not kept. */
+  #add(kind: Kind, entry: Entry): number | null {
     const hasValue = kind === 'former'
     const bytes = hasValue ? entry.bytes : entry.keyEnd - entry.keyStart
     this.bytes += bytes
@@ -221,7 +222,7 @@ export class Undo {
     const start = writer.length
     encodeEntry(writer.u8(KINDS.indexOf(kind)), entry, hasValue)
     if (writer !== this.#writer) this.#chunks.push(writer.view())
-    return hasValue ? writer.buffer.subarray(start, writer.length) : null
+    return start
   }
 
   #endChunk(): void {

@@ -28,6 +28,10 @@ import type { WriteGate } from './write-gate.ts'
 
 export type Finished = (error: CacheError | null) => void
 
+const NO_EFFECT: Effect = { asked: false, wrote: false }
+const WRITTEN: Effect = { asked: true, wrote: true }
+const nothing = (): void => {}
+
 export class Executor {
   readonly #operations: OperationRunner
   readonly #ownership: SlotOwnership
@@ -129,10 +133,7 @@ export class Executor {
     timing: Timing | null,
     done: Finished,
   ): void {
-    const runWithOperations = (): Effect => {
-      const asked = run(this.#operations)
-      return { asked, wrote: asked }
-    }
+    const runWithOperations = (): Effect => (run(this.#operations) ? WRITTEN : NO_EFFECT)
     this.#confirmed(runWithOperations, slot, ack, 'if changed', confirmMs, timing, done)
   }
 
@@ -175,8 +176,8 @@ export class Executor {
       return
     }
     const { changes } = this.#disk
-    let effect: Effect = { asked: false, wrote: false }
-    let acknowledge = (): void => {}
+    let effect = NO_EFFECT
+    let acknowledge = nothing
     if (ack === AckMode.Local) effect = run()
     else
       acknowledge = this.#ownership.unacknowledged(() => {

@@ -21,6 +21,7 @@ import type { Context } from '../context.ts'
 import { DirectAttempt, type Obstacle } from '../execute/direct-attempt.ts'
 import type { Executor, Finished } from '../execute/executor.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
+import type { Unit } from '../execute/unit-operations.ts'
 import { writeOfFunction } from '../execute/write-gate.ts'
 import { claimOf } from '../locks/primary/locked-keys.ts'
 import type { AckMode } from '../operation.ts'
@@ -111,8 +112,6 @@ export interface Units {
   /** Executes a request on working copies, after it has needed a key of another slot. */
   runWithLocks(request: AtomicRequest): void
 }
-
-export type Unit = Pick<AtomicRequest, 'origin' | 'stores' | 'run'>
 
 /** How a request is executed at its primary. */
 interface Execution {

@@ -79,6 +79,9 @@ const SHORT_REPLY_BYTES = 256
  */
 const SCRIPT_REPLY_BYTES = MAX_MEMORY_BYTES / 2
 
+/** The operation of each command that has only one. It is executed at once. */
+const reused = new Operation()
+
 /** A script without keys has called a command that asks all members. Nothing was written. */
 export const ASKS_MEMBERS: CacheError = new CacheError('TRY_AGAIN', 'the script needs all members')
 
@@ -215,7 +218,8 @@ export class AtomicCommands {
     const { session, commands, watches } = call
     const { cache } = session
     const { room } = session
-    const named = commands.filter((one) => !findsKeys(session, one))
+    const hasScript = commands.some(({ script }) => script)
+    const named = hasScript ? commands.filter((one) => !findsKeys(session, one)) : commands
     const keyless =
       named.length < commands.length ? { usesKeys: false, publishes: false, asksMembers: false } : undefined
     const keys = call.route === undefined ? keysToLock(named) : [call.route]
@@ -224,7 +228,6 @@ export class AtomicCommands {
       session.writes(cache)
       session.writtenSlots = null
     }
-    const hasScript = commands.some(({ script }) => script)
     const spansSlots = keyless !== undefined || (hasScript && new Set(keys.map((key) => slotOf(key))).size > 1)
     let result: Result = FAILED
     const writes = commands.some(mayWrite)
@@ -384,36 +387,16 @@ export function executeCommand(
   cache: Cache,
 ): void {
   const { action, ifFull } = command
-  if (isLong(command, args)) {
-    const long = new LongCommand(command, args, cache.limits)
-    const partReply = new CommandReply(reply.protocol)
-    long.checkUnit(long.keys)
-    budget.run(() => {
-      budget.reserve(args.count * Cost.argument)
-      for (const part of long.inOrder(UNIT_PART_KEYS)) {
-        if (!command.writes) budget.spend(part.count * Cost.key)
-        executeCommand(command, part, execute, partReply.writer, cache)
-        if (!long.add(partReply.toOwnBuffer())) break
-        if (long.replyBytes > MAX_UNIT_RESULT_BYTES) throw new ReplyError(NO_ROOM_FOR_REPLY)
-      }
-    })
-    long.writeReply(reply)
-  } else if (action.kind === 'atomic') {
-    action.timeoutMs?.(args)
-    const executeOrThrow: Execute = (operation) => {
-      budget.spend(Cost.key)
-      operation.ifFull = ifFull
-      const outcome = execute(operation)
-      if (outcome.error !== null) throw failureOf(outcome.error, outcome.length)
-      if (outcome.written) budget.commit()
-      return outcome
+  if (isLong(command, args)) executeLong(command, args, execute, reply, cache)
+  else if (action.kind === 'atomic') executeSteps(command, args, execute, reply, cache)
+  else if (action.kind === 'one') {
+    try {
+      action.prepare(args, reused)
+      reused.ifFull = ifFull
+      writeOutcome(reply, action, reused.code, execute(reused), args, cache)
+    } finally {
+      reused.reset(Op.Get)
     }
-    budget.run(() => action.run(args, executeOrThrow, reply, cache))
-  } else if (action.kind === 'one') {
-    const operation = new Operation()
-    action.prepare(args, operation)
-    operation.ifFull = ifFull
-    writeOutcome(reply, action, operation.code, execute(operation), args, cache)
   } else if (action.kind === 'many') {
     const operations = action.prepare(args, cache.limits)
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
@@ -430,6 +413,49 @@ export function executeCommand(
     }
     action.writeReply(reply, outcomes, args)
   }
+}
+
+function executeLong(
+  command: ResolvedCommand,
+  args: Arguments,
+  execute: Execute,
+  reply: ReplyWriter,
+  cache: Cache,
+): void {
+  const long = new LongCommand(command, args, cache.limits)
+  const partReply = new CommandReply(reply.protocol)
+  long.checkUnit(long.keys)
+  budget.run(() => {
+    budget.reserve(args.count * Cost.argument)
+    for (const part of long.inOrder(UNIT_PART_KEYS)) {
+      if (!command.writes) budget.spend(part.count * Cost.key)
+      executeCommand(command, part, execute, partReply.writer, cache)
+      if (!long.add(partReply.toOwnBuffer())) break
+      if (long.replyBytes > MAX_UNIT_RESULT_BYTES) throw new ReplyError(NO_ROOM_FOR_REPLY)
+    }
+  })
+  long.writeReply(reply)
+}
+
+/** Executes a command whose operations depend on earlier results. */
+function executeSteps(
+  command: ResolvedCommand,
+  args: Arguments,
+  execute: Execute,
+  reply: ReplyWriter,
+  cache: Cache,
+): void {
+  const action = command.action as AtomicCommand
+  action.timeoutMs?.(args)
+  const executeOrThrow: Execute = (operation) => {
+    budget.spend(Cost.key)
+    operation.ifFull = command.ifFull
+    const outcome = execute(operation)
+    if (outcome.error !== null) throw failureOf(outcome.error, outcome.length)
+    if (outcome.written) budget.commit()
+    return outcome
+  }
+  budget.run(() => action.run(args, executeOrThrow, reply, cache))
 }
 
 /** Writes the reply of a command with one operation, or the error of its outcome. */

@@ -35,7 +35,8 @@ export function keysOf({ command, args }: Pick<UnitCommand, 'command' | 'args'>)
  * holds one empty key, which routes the script to the slot of its database.
  */
 export function storedKeysOf(one: UnitCommand): Buffer[] {
-  const keys = keysOf(one).map((key) => storedKey(one.database, key))
+  const keys = keysOf(one)
+  for (let i = 0; i < keys.length; i++) keys[i] = storedKey(one.database, keys[i] as Buffer)
   if (keys.length === 0 && one.script !== undefined) return [storedKey(one.database, NO_BYTES)]
   const { action, name } = one.command
   if (action.kind !== 'one' || (name !== 'move' && name !== 'copy')) return keys

@@ -59,8 +59,10 @@ interface Atomic {
   readonly execute: Execute
   readonly attempt: Attempt
   readonly time: TimeBudget
-  /** Whether the script may use the key in argument `i`, if its attempt finds no further keys. */
-  readonly mayUse: (args: Arguments, i: number) => boolean
+  readonly keys: readonly Buffer[]
+  readonly unit: Pick<ScriptUnit, 'database' | 'spansSlots'>
+  /** The `keys` as latin1, once a script with several slots has been confined to them. */
+  declared: Set<string> | null
   /** True if the script runs at the primary of an unsharded database, so all keys are local. */
   readonly hasDatabase: boolean
   readonly mayRestart: boolean
@@ -176,9 +178,10 @@ export class RedisCalls {
       // A confined script cannot MOVE or COPY to another database if the destination key may be
       // outside its slot, because that key is not locked.
       const leavesDatabase = (operation.targetDatabase ?? database) !== database
-      const leavesSlot = (): boolean => operation.secondSlotIn(database) !== operation.slotIn(database)
-      if (leavesDatabase && !attempt.findsKeys && (unit.spansSlots || leavesSlot()) && !session.cache.cluster.alone)
-        throw new ReplyError(NOT_LOCAL)
+      if (leavesDatabase && !attempt.findsKeys && !session.cache.cluster.alone) {
+        const leavesSlot = operation.secondSlotIn(database) !== operation.slotIn(database)
+        if (unit.spansSlots || leavesSlot) throw new ReplyError(NOT_LOCAL)
+      }
       if (attempt.isOnCopies) {
         const slots = [operation.slotIn(database)]
         if (operationRow(operation.code)?.twoKeys) slots.push(operation.secondSlotIn(database))
@@ -194,7 +197,9 @@ export class RedisCalls {
       execute,
       attempt,
       time,
-      mayUse: this.#usable(keys, unit),
+      keys,
+      unit,
+      declared: null,
       keyless,
       hasDatabase: !isSharded(database) && !attempt.isOnCopies,
       mayRestart: unit.mayRestart === true,
@@ -207,19 +212,21 @@ export class RedisCalls {
   }
 
   /**
-   * Returns a predicate that tells whether a confined script may use a key. If the request's keys
-   * are all in one slot, it may use any key of that slot. Otherwise it may use only its declared
-   * keys. If the cluster has a single member, it may use any key.
+   * Whether a confined script may use the keys of a command. If the request's keys are all in one
+   * slot, it may use any key of that slot. Otherwise it may use only its declared keys. If the
+   * cluster has a single member, it may use any key.
    */
-  #usable(keys: readonly Buffer[], { database, spansSlots }: ScriptUnit): Atomic['mayUse'] {
-    let slot: number | undefined
-    let declared: Set<string> | undefined
-    const isOwn = (args: Arguments, i: number): boolean => {
-      if (spansSlots) declared ??= new Set(keys.map((key) => key.toString('latin1')))
-      slot ??= slotIn(database, keys[0] ?? NO_BYTES)
-      return declared?.has(args.text(i, 'latin1')) ?? slotIn(database, args.buffer, args.start(i), args.end(i)) === slot
+  #mayUseKeys(atomic: Atomic, { row }: ResolvedCommand, args: Arguments): boolean {
+    const { keys, unit } = atomic
+    if (unit.spansSlots) atomic.declared ??= new Set(keys.map((key) => key.toString('latin1')))
+    const slot = slotIn(unit.database, keys[0] ?? NO_BYTES)
+    for (let i = keyAfter(row, args, 0); i > 0; i = keyAfter(row, args, i)) {
+      const isOwn =
+        atomic.declared?.has(args.text(i, 'latin1')) ??
+        slotIn(unit.database, args.buffer, args.start(i), args.end(i)) === slot
+      if (!isOwn) return this.#options.cache.cluster.alone
     }
-    return (args, i) => isOwn(args, i) || this.#options.cache.cluster.alone
+    return true
   }
 
   /** Executes a command of an atomic script. */
@@ -233,6 +240,16 @@ export class RedisCalls {
     const found = this.#options.table.find(args)?.subcommandFor(args).formFor(args.count)
     if (found !== undefined && isOnKeys(found) && found.accepts(args.count))
       return this.#commandOnKeys(context, found, args, protocol)
+    return this.#otherCommandAtOnce(context, found, args, protocol)
+  }
+
+  #otherCommandAtOnce(
+    context: Context,
+    found: ResolvedCommand | undefined,
+    args: Arguments,
+    protocol: Protocol,
+  ): Buffer {
+    const atomic = context.atomic as Atomic
     if (found !== undefined && !isOnKeys(found) && (found.reads || found.writes)) leaveLocks(atomic)
     let result: Buffer | null = null
     this.#command(context, args, this.#reply.open(protocol), (reply) => {
@@ -272,7 +289,7 @@ export class RedisCalls {
       // A trial gets less time than the execution after it, which must not be stopped.
       atomic.time.writes ||= command.writes && !atomic.attempt.isTrial
       if (atomic.steps < Step.Other) atomic.steps |= INVALIDATION_STEPS.get(command.name) ?? Step.Other
-      if (!atomic.attempt.findsKeys && !atomic.hasDatabase && !mayUseKeys(atomic, command, args)) {
+      if (!atomic.attempt.findsKeys && !atomic.hasDatabase && !this.#mayUseKeys(atomic, command, args)) {
         if (!atomic.wasConfined) this.#reportRefusal(context, args, NOT_LOCAL)
         atomic.wasConfined = true
         return NOT_LOCAL_REPLY
@@ -405,12 +422,6 @@ function refuseDenied({ user, server, client }: Session, command: ResolvedComman
   if (denial === null) return
   server.access.log.denied(client, user?.name ?? '', denial.reason, denial.object, 'lua')
   throw new ReplyError(DENIED[denial.reason])
-}
-
-function mayUseKeys({ mayUse }: Atomic, command: ResolvedCommand, args: Arguments): boolean {
-  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i))
-    if (!mayUse(args, i)) return false
-  return true
 }
 
 export function isInOneSlot(keys: readonly Buffer[], database: number): boolean {
