@@ -51,6 +51,9 @@ const HASHED_BYTES = 3
 /** The patch for more elements than this would be longer than the whole value. */
 const MAX_PATCHED_ELEMENTS = 1024
 
+/** `changesNothing` reads a sparse value once for each element, so it tries at most this many. */
+const MAX_PROBED_ELEMENTS = 4
+
 /** Scratch space: how many registers have each value. */
 const counts = new Int32Array(64)
 /** Scratch space for four partial sets of counts, or for how often each sparse run occurs. */
@@ -77,6 +80,39 @@ export function hashElements(elements: Elements, first: number): Buffer {
     hashed[at++] = 1 + (rest === 0 ? 32 - INDEX_BITS + trailingZeros(high) : trailingZeros(rest))
   }
   return hashed
+}
+
+/**
+ * True only if `value` is a valid HyperLogLog that the result of `hashElements` leaves as it is.
+ * That is the common case, and needs no expanded registers. False says nothing.
+ */
+export function changesNothing(value: Buffer, hashed: Buffer): boolean {
+  if (hashed.length < HASHED_BYTES || hashed.length > MAX_PROBED_ELEMENTS * HASHED_BYTES) return false
+  if (!isHyperLogLog(value)) return false
+  for (let at = 0; at + HASHED_BYTES <= hashed.length; at += HASHED_BYTES) {
+    const index = hashed.readUInt16BE(at) % REGISTERS
+    const rank = value[ENCODING_AT] === DENSE ? registerOf(value, index) : sparseRegisterOf(value, index)
+    if (rank < ((hashed[at + 2] as number) & 63)) return false
+  }
+  return true
+}
+
+/** Returns -1 if the runs do not cover exactly all registers. */
+function sparseRegisterOf(value: Buffer, wanted: number): number {
+  const { length } = value
+  let rank = 0
+  let index = 0
+  for (let at = HEADER_BYTES; at < length && index <= REGISTERS; at++) {
+    const run = value[at] as number
+    if (run < LONG_ZEROS) index += run + 1
+    else if (run < VALUES) index += longZerosAt(value, at++)
+    else {
+      const next = index + (run & 3) + 1
+      if (index <= wanted && wanted < next) rank = rankOfRun(run)
+      index = next
+    }
+  }
+  return index === REGISTERS ? rank : -1
 }
 
 function trailingZeros(word: number): number {

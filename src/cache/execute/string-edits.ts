@@ -12,7 +12,7 @@ import { addFloat, addInteger } from '../../model/arithmetic.ts'
 import { accessFields } from '../../model/bit-field.ts'
 import { budget } from '../../model/command-budget.ts'
 import { type Entry, NEVER, ValueKind } from '../../model/entry.ts'
-import { HyperLogLog } from '../../model/hyperloglog.ts'
+import { changesNothing, HyperLogLog } from '../../model/hyperloglog.ts'
 import { PatchWriter, patchedCopy, patchedLength } from '../../model/patch.ts'
 import { ExpiryMode, Flag, Op, type Operation, type Outcome } from '../operation.ts'
 import { expiryOf, type KeyState } from './key-state.ts'
@@ -77,10 +77,13 @@ export class StringEdits {
   }
 
   addToHyperLogLog(operation: Operation, state: KeyState): Outcome {
+    const hashed = operation.valueBytes()
+    const old = state.live ? state.value : null
+    if (old !== null && changesNothing(old, hashed)) return this.#outcome.unwritten(null)
     registers.clear()
-    const error = state.live ? registers.merge(state.value) : null
+    const error = old === null ? null : registers.merge(old)
     if (error !== null) return this.#outcome.fail(error)
-    const changed = registers.add(operation.valueBytes())
+    const changed = registers.add(hashed)
     if (state.live && changed.length === 0) return this.#outcome.unwritten(null)
     if (registers.writePatch(changed, patch)) return this.#writePatch(operation, state, null)
     const value = registers.encode()
