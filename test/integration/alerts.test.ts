@@ -25,6 +25,9 @@ const VALUE = 'x'.repeat(4000)
 /** A full cache has at least 3,000 of these values, so it evicts up to half of them in an hour. */
 const WRITES_PER_SCRAPE = 12
 const HOT_KEYS = Array.from({ length: 60 }, (_, i) => `hot-${i}`)
+/** The metrics of the rules, without the size of the disk, which may well be 80 % full here. */
+const USED_METRICS = [...new Set(RULES.match(/\w+(?=\{)/g))].filter((name) => name !== 'jackdaw_disk_capacity_bytes')
+const USED_SAMPLE = new RegExp(`^(${USED_METRICS.join('|')})(?:\\{(.*)\\})? (\\S+)$`, 'gm')
 
 class MonitoredCluster {
   readonly processes: Processes
@@ -49,9 +52,9 @@ class MonitoredCluster {
 
   /** Writes, reads and scrapes for so many minutes. */
   async serve(minutes: number): Promise<void> {
+    await this.#set(HOT_KEYS, 'hot')
     for (let seconds = 0; seconds < minutes * 60; seconds += INTERVAL_SECONDS) {
       await this.write(WRITES_PER_SCRAPE)
-      await this.#set(HOT_KEYS, 'hot')
       await (await fetch(`${this.#url}/get`, { method: 'POST', body: JSON.stringify(HOT_KEYS) })).text()
       await this.scrape()
     }
@@ -109,9 +112,7 @@ class MonitoredCluster {
     const read = async (member: Process): Promise<void> => {
       const text = await fetch(`${member.adminUrl}/metrics`).then((response) => response.text())
       const started = String(this.#startSeconds.getOrInsert(member, this.seconds))
-      for (const [, name = '', labels = '', value = ''] of text.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm)) {
-        // The disk of this machine may well be 80 % full.
-        if (!RULES.includes(`${name}{`) || name === 'jackdaw_disk_capacity_bytes') continue
+      for (const [, name = '', labels = '', value = ''] of text.matchAll(USED_SAMPLE)) {
         const series = `${name}{pod="${member.name}",instance="${member.child.pid}",${labels}}`
         values.set(series, name.endsWith('process_start_time_seconds') ? started : value)
       }

@@ -28,7 +28,9 @@ export function assertQueries(
     join(folder, 'test.json'),
     JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: interval, tests }),
   )
-  const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', 'test.json'], { cwd: folder })
+  // By default, promtool spends half of its time on garbage collection.
+  const options = { cwd: folder, env: { ...process.env, GOGC: '800' } }
+  const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', 'test.json'], options)
   rmSync(folder, { recursive: true })
   assert.is(status, 0, `${stdout}${stderr}`)
 }
