@@ -55,4 +55,4 @@ EXPOSE 8080 6379 6380 31337 50051 7946/tcp 7946/udp 7947 9090
 # would start a shell first. All flags of the server are here, because tracing agents replace
 # NODE_OPTIONS. src/launcher/node-flags.ts explains them. The heap gets only a quarter of the
 # memory, because entries are stored outside it. The compile cache above needs the same flags.
-ENTRYPOINT ["node", "--max-old-space-size-percentage=25", "--max-semi-space-size=2", "--expose-gc", "--v8-pool-size=1", "--heap-growing-percent=100", "--no-parallel-scavenge", "/app/main.js"]
+ENTRYPOINT ["node", "--max-old-space-size-percentage=25", "--max-semi-space-size=2", "--expose-gc", "--disable-warning=ExperimentalWarning", "--v8-pool-size=1", "--heap-growing-percent=100", "--no-parallel-scavenge", "/app/main.js"]

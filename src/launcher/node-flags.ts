@@ -9,7 +9,8 @@
  *
  * With `--expose-gc`, the server can start collections for large values (src/lib/garbage.ts).
  * V8 counts their buffers against the limit of the heap. A limit of twice the heap keeps V8 from
- * marking the heap for garbage that a minor collection is about to free.
+ * marking the heap for garbage that a minor collection is about to free. The call that starts a
+ * gradual collection is experimental, and its warning would be a line in the log that is not JSON.
  *
  * V8 has one thread for compilers and collections instead of four. A change of members makes it
  * compile much code at once, and four threads take the cores, or the CPU quota, from the requests.
@@ -18,6 +19,7 @@
 export const NODE_FLAGS: readonly string[] = [
   '--max-semi-space-size=2',
   '--expose-gc',
+  '--disable-warning=ExperimentalWarning',
   '--heap-growing-percent=100',
   '--v8-pool-size=1',
   '--no-parallel-scavenge',

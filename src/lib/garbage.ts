@@ -8,8 +8,8 @@
  *
  * Code that handles large buffers therefore reports them here. If the memory outside the heap has
  * grown, the young generation is collected, which takes about a millisecond. If much has survived
- * such collections, the whole heap is collected. Small values need no reports, because they fill
- * the heap fast enough to trigger V8's own collections.
+ * such collections, the whole heap is collected, in small steps if there is time. Small values need
+ * no reports, because they fill the heap fast enough to trigger V8's own collections.
  *
  * A buffer that was in use for some time has left the young generation, and only a collection of
  * the whole heap would find it. That stops the process for tens of milliseconds. The last user of
@@ -21,7 +21,7 @@
  * without it sets the flag itself.
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
+import { measureMemory, runInNewContext } from 'node:vm'
 import { isMarkedAsUntransferable } from 'node:worker_threads'
 
 /**
@@ -47,6 +47,11 @@ const OLD_BYTES = 8 * 1024 * 1024
  */
 const OLD_SHARE = 1 / 4
 /**
+ * If the survivors have taken this many measurements to accumulate, they grow slowly. The whole
+ * heap is then collected in small steps, which V8 has time to finish.
+ */
+const SLOW_MEASUREMENTS = 256
+/**
  * If the memory in buffers has grown by this much since the last collection, the whole heap is
  * collected at once. Such growth comes from a very large message that is about to be copied again,
  * and the copies of the previous message must be freed before that.
@@ -67,6 +72,8 @@ export interface Heap {
    */
   measure(): { readonly heapBytes: number; readonly bufferBytes: number }
   collect(type: 'minor' | 'major'): void
+  /** Starts to collect the whole heap in small steps, and returns at once. */
+  collectGradually(): void
   /** Calls `task` after the running code has returned, before any other event. */
   defer(task: () => void): void
 }
@@ -91,6 +98,8 @@ export function processHeap(storeBytes: () => number): Heap {
       // further collection waits for that thread.
       if (type === 'major') gc({ type: 'minor' })
     },
+    // An eager measurement is the only call that starts incremental marking.
+    collectGradually: () => void measureMemory({ execution: 'eager' }),
     defer: (task) => process.nextTick(task),
   }
 }
@@ -113,6 +122,8 @@ function detach(buffer: ArrayBuffer): void {
 export class GarbageLimit {
   #heap: Heap | null = null
   #reportedBytes = 0
+  /** The measurements since this class last started a full collection. */
+  #measurements = 0
   readonly #retired: ArrayBuffer[] = []
   /**
    * The baselines for measuring the growth of buffer memory. The first is the lowest measurement
@@ -191,11 +202,15 @@ export class GarbageLimit {
     const { heapBytes, bufferBytes } = heap.measure()
     this.#youngBaseBytes = Math.min(this.#youngBaseBytes, bufferBytes)
     this.#oldBaseBytes = Math.min(this.#oldBaseBytes, bufferBytes)
+    this.#measurements++
     const grownBytes = bufferBytes - this.#youngBaseBytes
     if (grownBytes < YOUNG_BYTES) return
     const survivedBytes = this.#youngBaseBytes - this.#oldBaseBytes
-    const isMajor = grownBytes >= BURST_BYTES || survivedBytes >= Math.max(OLD_BYTES, heapBytes * OLD_SHARE)
+    const isDue = survivedBytes >= Math.max(OLD_BYTES, heapBytes * OLD_SHARE)
+    const isMajor = grownBytes >= BURST_BYTES || (isDue && this.#measurements < SLOW_MEASUREMENTS)
     heap.collect(isMajor ? 'major' : 'minor')
+    if (isDue && !isMajor) heap.collectGradually()
+    if (isDue || isMajor) this.#measurements = 0
     this.#youngBaseBytes = bufferBytes
     if (isMajor) this.#oldBaseBytes = bufferBytes
   }

@@ -1,4 +1,6 @@
 /** The garbage limit starts a collection when buffers have grown, and the cheap kind first. */
+import { constants, PerformanceObserver } from 'node:perf_hooks'
+import { setTimeout } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteWriter } from '../../src/lib/bytes.ts'
@@ -32,6 +34,13 @@ class FakeHeap implements Heap {
     if (type === 'major') this.oldBytes = 0
   }
 
+  gradualCollections = 0
+
+  collectGradually(): void {
+    this.gradualCollections++
+    this.oldBytes = 0
+  }
+
   defer(): void {}
 
   /** Reports 1000 messages of 1 MiB, each of which leaves this garbage. */
@@ -45,6 +54,28 @@ class FakeHeap implements Heap {
     return this
   }
 }
+
+test('survivors that grow slowly are collected in small steps, and others at once', () => {
+  const [slow, fast] = [new FakeHeap().run(MIB, MIB / 50), new FakeHeap().run(0, MIB)]
+  assert.equal([slow.collections.major, slow.gradualCollections, fast.gradualCollections], [0, 2, 0])
+  assert.ok(fast.collections.major > 50)
+})
+
+test('a gradual collection of the real heap marks it in steps', async () => {
+  const heap = processHeap(() => 0)
+  heap.collect('major')
+  await setTimeout(10)
+  const kinds: number[] = []
+  const observer = new PerformanceObserver((list) => {
+    for (const entry of list.getEntries()) kinds.push((entry as unknown as { detail: { kind: number } }).detail.kind)
+  })
+  observer.observe({ entryTypes: ['gc'] })
+  heap.collectGradually()
+  for (let i = 0; i < 500 && !kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR); i++) await setTimeout(10)
+  observer.disconnect()
+  assert.ok(kinds.includes(constants.NODE_PERFORMANCE_GC_INCREMENTAL), String(kinds))
+  assert.ok(kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR), String(kinds))
+})
 
 test('traffic that leaves no garbage causes no collection', () => {
   assert.equal(new FakeHeap().run(0, 0).collections, { minor: 0, major: 0 })
