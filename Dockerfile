@@ -41,7 +41,7 @@ RUN ln -s /app/jackdaw-cli.js /usr/local/bin/jackdaw
 # Node creates its files for their owner only.
 ENV NODE_COMPILE_CACHE=/app/compile-cache \
     NODE_COMPILE_CACHE_PORTABLE=1
-RUN node --max-old-space-size-percentage=25 --max-semi-space-size=2 --expose-gc --v8-pool-size=1 \
+RUN node --max-old-space-size-percentage=25 --max-semi-space-size=2 --expose-gc --disable-warning=ExperimentalWarning --v8-pool-size=1 \
     --heap-growing-percent=100 --no-parallel-scavenge main.js --version \
     && node jackdaw-cli.js --version && chmod -R a+rX compile-cache
 # `docker restart` keeps the entries here, and a volume keeps them longer. Without a writable /data,
