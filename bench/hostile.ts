@@ -11,7 +11,6 @@ import { freePorts } from '../test/support/free-ports.ts'
 import { RawClient } from '../test/support/raw-resp.ts'
 import { limitMemory, memoryOf, peakOf, removeGroup } from './control-group.ts'
 import { ATTACKS, type Target } from './hostile-clients.ts'
-import { bundledMain } from './image.ts'
 import { Loader, REDIS } from './loader.ts'
 import { BOTH_CORES, HOST } from './machine.ts'
 import type { Section } from './report.ts'
@@ -100,7 +99,6 @@ async function fullPod(limitMib: number, count: number, flags: Flags) {
     count,
     { 'max-memory-bytes': maxMemoryBytes, 'max-input-bytes': maxInputBytes, 'max-clients': maxClients },
     {
-      main: await bundledMain(),
       cores: BOTH_CORES,
       first: { 'text-port': text, 'grpc-port': grpc, ...flags },
       nodeFlags: [`--max-old-space-size=${limitMib * HEAP_SHARE}`],

@@ -6,8 +6,15 @@ import { temporaryFolder } from './temporary-folder.ts'
 
 const BUILD_MS = 60_000
 
-/** Builds the bundle, and returns the path of the server in it. */
-export async function bundledMain(): Promise<string> {
+let built: Promise<string> | undefined
+
+/** Builds the bundle once, and returns the path of the server in it. */
+export function bundledMain(): Promise<string> {
+  built ??= build()
+  return built
+}
+
+async function build(): Promise<string> {
   const folder = temporaryFolder('bundle')
   await runProgram(process.execPath, [join(import.meta.dirname, '../scripts/bundle.ts'), folder], BUILD_MS)
   return join(folder, 'dist/main.js')

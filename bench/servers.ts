@@ -1,5 +1,5 @@
 /**
- * The measured servers: Jackdaw as `npm start` runs it, and others with options for an in-memory
+ * The measured servers: Jackdaw as its image runs it, and others with options for an in-memory
  * cache.
  */
 import { writeFileSync } from 'node:fs'
@@ -9,11 +9,11 @@ import { fileURLToPath } from 'node:url'
 import { MALLOC_VARIABLES, NODE_FLAGS } from '../src/launcher/node-flags.ts'
 import { freePorts } from '../test/support/free-ports.ts'
 import { runProgram } from './children.ts'
+import { bundledMain } from './image.ts'
 import { HOST, programPath } from './machine.ts'
 import { ServerProcess, type Subject } from './server-process.ts'
 import { temporaryFolder } from './temporary-folder.ts'
 
-const MAIN = fileURLToPath(new URL('../src/main.ts', import.meta.url))
 const GO_SOURCE = fileURLToPath(new URL('rivals/go-http', import.meta.url))
 const GO_BUILD_MS = 300_000
 /** Higher than any benchmark needs, so that no entries are evicted. */
@@ -41,7 +41,7 @@ export interface MemberPlan {
   /** Further flags of the first member. */
   readonly first?: Flags
   readonly nodeFlags?: readonly string[]
-  /** The program. Default: the source. */
+  /** The program. Default: the bundle. */
   readonly main?: string
 }
 
@@ -69,11 +69,11 @@ export async function jackdawMembers(count: number, flags: Flags, plan: MemberPl
   )
 }
 
-function startMember(
+async function startMember(
   client: 'resp' | 'http',
   [http, resp, admin]: MemberPorts,
   given: Flags,
-  { cores, nodeFlags = [], main = MAIN }: MemberPlan = {},
+  { cores, nodeFlags = [], main }: MemberPlan = {},
 ): Promise<ServerProcess> {
   const flags = {
     name: 'jackdaw-0',
@@ -98,7 +98,7 @@ function startMember(
       process.execPath,
       ...NODE_FLAGS,
       ...nodeFlags,
-      main,
+      main ?? (await bundledMain()),
       ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`),
     ],
     port: client === 'resp' ? resp : http,

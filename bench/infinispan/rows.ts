@@ -21,6 +21,7 @@ export interface Row {
 }
 
 export const CONNECTIONS = 16
+const HOT_KEYS = 5000
 const WARM_UP_RATE = 5000
 /** A saturated row is the cheapest of its runs. A first run of `PROBE_REQUESTS` sizes them. */
 const RUNS = 3
@@ -56,16 +57,16 @@ function paced(rate: number): Row {
   }
 }
 
-function saturated(name: 'GET' | 'SET', pipeline: number): Row {
+function saturated(name: 'GET' | 'SET', pipeline: number, hotKeys?: number): Row {
   const command = [name, 'key:__rand_int__', ...(name === 'SET' ? [VALUE] : [])]
   return {
-    name: `\`${name}\`${pipeline > 1 ? `, pipeline ${pipeline}` : ''}, µs`,
+    name: `\`${name}\`${hotKeys === undefined ? '' : ` of ${hotKeys} keys`}${pipeline > 1 ? `, pipeline ${pipeline}` : ''}, µs`,
     digits: 1,
     async measure(members, { keys, runMs }) {
       let [requests, least] = [PROBE_REQUESTS, Number.POSITIVE_INFINITY]
       for (let run = 0; run <= RUNS; run++) {
         const [before, beganMs] = [cpuMicrosOf(members), performance.now()]
-        const load = { command, pipeline, requests, connections: CONNECTIONS, keys }
+        const load = { command, pipeline, requests, connections: CONNECTIONS, keys: hotKeys ?? keys }
         await Promise.all(members.map((member) => sendLoad(member, load, RUN_LIMIT_MS)))
         if (run > 0) least = Math.min(least, (cpuMicrosOf(members) - before) / requests / members.length)
         requests = Math.ceil((requests * runMs) / (performance.now() - beganMs))
@@ -75,7 +76,10 @@ function saturated(name: 'GET' | 'SET', pipeline: number): Row {
   }
 }
 
-/** In the order of a turn. The idle row is first, when the cluster has rested longest. */
+/**
+ * In the order of a turn. The idle row is first, when the cluster has rested longest. Writes follow
+ * reads of hot keys, so that they meet their loans.
+ */
 export const ROWS: readonly Row[] = [
   { name: 'idle, cores', digits: 3, measure: (members, { coresMs }) => coresOf(members, coresMs) },
   {
@@ -86,7 +90,9 @@ export const ROWS: readonly Row[] = [
   paced(500),
   paced(2000),
   saturated('GET', 1),
+  saturated('GET', 1, HOT_KEYS),
   saturated('SET', 1),
   saturated('GET', 16),
+  saturated('GET', 16, HOT_KEYS),
   saturated('SET', 16),
 ]
