@@ -5,7 +5,8 @@
 import { Op, type Outcome } from './operation.ts'
 
 export type CacheStats = Readonly<
-  Omit<Counters, 'count' | 'countRead' | 'addOperations'> & { nearLimitWritesTotal: number }
+  Omit<Counters, 'count' | 'countForwarded' | 'countRead' | 'addOperations'> &
+    Record<'nearLimitWritesTotal' | 'recallsTotal' | 'loanBytes', number>
 >
 
 export class Counters {
@@ -29,12 +30,18 @@ export class Counters {
    */
   replicaReadsServedTotal = 0
   replicaReadsForwardedTotal = 0
+  /** Reads that were answered with a borrowed value. */
+  borrowedReadsTotal = 0
+  /** Reads of single keys that were passed on to another member. A retry does not count. */
+  forwardedReadsTotal = 0
   /**
    * The number of requests that are currently queued because their slot has no reachable primary.
    */
   queued = 0
   queuedTotal = 0
-  /** Requests that this member has executed for its own clients, as primary or replica. */
+  /**
+   * Requests that this member has executed for its own clients, as primary, replica or borrower.
+   */
   localTotal = 0
   /**
    * The number of requests that were forwarded to another member, and how many of these went to
@@ -56,6 +63,10 @@ export class Counters {
     if (code === Op.Delete) this.deletesTotal++
     else if (code === Op.Lease || code === Op.Require || code === Op.Describe) this.otherOperationsTotal++
     else this.setsTotal++
+  }
+
+  countForwarded(code: Op): void {
+    if (isRead(code)) this.forwardedReadsTotal++
   }
 
   /** Adds what `count` and `countRead` have counted in `other`. */

@@ -715,3 +715,12 @@ export function errorOfForwarded(operation: Operation, slot: number): CacheError
     slotOf(key, keyStart, keyEnd) === slot && (!known.twoKeys || slotOf(value, valueStart, valueEnd) === slot)
   return isInSlot ? null : new CacheError('CROSS_SLOT', `an operation on another slot than ${slot}`)
 }
+
+/**
+ * Returns the key of an operation, and for RENAME and COPY also the target key, without copying
+ * them.
+ */
+export function keysOf({ code, key, keyStart, keyEnd, value, valueStart, valueEnd }: Operation): Buffer[] {
+  const first = key.subarray(keyStart, keyEnd)
+  return operationRow(code)?.twoKeys === true ? [first, value.subarray(valueStart, valueEnd)] : [first]
+}

@@ -59,6 +59,7 @@ export class PrimaryWrites {
    */
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyOutcome {
     this.sampler.note(entry.key, entry.keyStart, entry.keyEnd)
+    this.#context.loans.changed(entry, slot)
     this.#table.changedMs[slot] = this.#context.clock.cachedNow()
     const result = this.#replicas.write(entry, slot, handle, delta)
     if (result === 'applied') this.logWrite(entry.key, entry.keyStart, entry.keyEnd, slot)
@@ -127,6 +128,7 @@ export class PrimaryWrites {
    */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
     if (!this.#table.isPrimary(slot)) return
+    this.#context.loans.changed(entry, slot)
     if (!entry.tombstone && this.#changes.isObserved && !entry.isTagInvalidated)
       this.#held.report(entry, evicted ? EventCode.Evicted : EventCode.Expired)
     this.#replicas.writeDrop(entry, slot)
@@ -149,11 +151,13 @@ export class PrimaryWrites {
    * also written the key, so that the value here may be outdated.
    */
   evictConflict(entry: Entry, slot: number): void {
-    const { conflicted, store } = this.#context
+    const { conflicted, loans, store } = this.#context
     // The lookup fills `entry` with the size and the version of the stored entry, which the calls
     // below need.
     if (!store.peek(entry.key, entry.keyStart, entry.keyEnd, entry, slot)) return
     conflicted(entry)
+    const reported = entry.copy(false)
+    loans.recallAll(() => this.#changes.report(reported, EventCode.Evicted))
     if (this.#changes.isObserved) this.#changes.report(entry, EventCode.Evicted)
     this.#replicas.writeDrop(entry, slot, true)
     store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)

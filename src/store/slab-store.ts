@@ -138,7 +138,7 @@ export class SlabStore implements Store {
   #tagRule = 0
   readonly #agedMs: (nowMs: number, ageMs: number) => number
   readonly #leadMs: () => number
-  readonly #reservedBytes: number
+  #reservedBytes: number
   readonly #ghostBytes: number
   readonly #onInvalidated: StoreOptions['onInvalidated']
   readonly #invalidated = new Entry()
@@ -828,6 +828,15 @@ export class SlabStore implements Store {
   setMaxMemory(bytes: number): void {
     this.#maxMemoryBytes = bytes
     this.#indexes.arena.setLimit(arenaBytesFor(bytes - this.#reservedBytes - this.#ghostBytes))
+  }
+
+  get maxMemoryBytes(): number {
+    return this.#maxMemoryBytes
+  }
+
+  reserve(bytes: number): void {
+    this.#reservedBytes += bytes
+    this.setMaxMemory(this.#maxMemoryBytes)
   }
 
   stats(): StoreStats {

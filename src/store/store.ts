@@ -598,6 +598,10 @@ export interface Store {
    * limit.
    */
   setMaxMemory(bytes: number): void
+  readonly maxMemoryBytes: number
+
+  /** Adds to `StoreOptions.reservedBytes`. `bytes` may be negative. */
+  reserve(bytes: number): void
 
   /** The log on disk. Once this field is set, the store reports every change to that log. */
   log: StoreLog | null

@@ -4,7 +4,6 @@ import { Counters } from '../../src/cache/counters.ts'
 import { DiskWait } from '../../src/cache/execute/disk-wait.ts'
 import { Executor } from '../../src/cache/execute/executor.ts'
 import { OperationRunner } from '../../src/cache/execute/operation-runner.ts'
-import { WriteGate } from '../../src/cache/execute/write-gate.ts'
 import { Op, type Operation } from '../../src/cache/operation.ts'
 import { operationRequest, transactionRequest } from '../../src/cache/remote/remote-request.ts'
 import { RequestRouter } from '../../src/cache/remote/request-router.ts'
@@ -14,7 +13,7 @@ import type { StoreOptions } from '../../src/store/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { singleMemberInfo } from '../support/fake-topology.ts'
 import { type AskedTransaction, askTransaction, type Change, operationOf } from '../support/operations.ts'
-import { FakeMember, FakeNetwork } from './fakes.ts'
+import { FakeMember, FakeNetwork, gateOf } from './fakes.ts'
 
 export const TIMEOUT_MS = 5000
 export const MIB = 1024 * 1024
@@ -33,7 +32,7 @@ export class Member extends FakeMember {
   constructor(name: string, network: FakeNetwork, options: Partial<StoreOptions> = {}) {
     super(name, network, options)
     this.hybrid.settled = true
-    const gate = new WriteGate(this.context())
+    const gate = gateOf(this.context())
     this.#executor = new Executor(
       new OperationRunner(this.store, this, this.hybrid, () => name, 16 * MIB),
       this,

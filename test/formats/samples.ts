@@ -5,7 +5,7 @@
 import { AckMode, Condition, ExpiryMode, Flag, Op, Operation, Result } from '../../src/cache/operation.ts'
 import { decodeFunction, encodeFunction } from '../../src/cache/remote/atomic-requests.ts'
 import { Batch } from '../../src/cache/remote/batch.ts'
-import { MemberBatchResponses, readValue } from '../../src/cache/remote/batch-messages.ts'
+import { MemberBatchResponses } from '../../src/cache/remote/batch-messages.ts'
 import {
   decodeRequest,
   encodeError,
@@ -20,6 +20,7 @@ import {
 } from '../../src/cache/remote/operation-messages.ts'
 import { PARTS, type PartsResponse } from '../../src/cache/remote/part-calls.ts'
 import type { RemoteRequest } from '../../src/cache/remote/remote-request.ts'
+import { readValue } from '../../src/cache/remote/value-messages.ts'
 import { NoRoomError } from '../../src/cache/response-room.ts'
 import { Arguments, argumentsOf } from '../../src/commands/arguments.ts'
 import * as atomic from '../../src/commands/execute/atomic-commands.ts'

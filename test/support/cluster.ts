@@ -223,9 +223,24 @@ export class Cluster {
     const instance: Instance = { name, host, uid, clock, node, partition, accepting: true }
     this.instances.set(name, instance)
     this.platform.create(name, uid, `${host}:${GOSSIP_PORT}`)
+    this.#refuseWritesOfLentKeys(instance)
     this.watcher?.started(instance)
     node.start()
     return instance
+  }
+
+  /** Every simulation fails if a primary stores a write while a member answers with its loan. */
+  #refuseWritesOfLentKeys({ name, node }: Instance): void {
+    const { replication } = node.internals
+    const write = replication.write.bind(replication)
+    replication.write = (entry, slot, ...rest) => {
+      for (const other of this.instances.values()) {
+        const { borrower, replication: theirs } = other.node.internals
+        if (borrower.find(slot, entry.key, entry.keyStart, entry.keyEnd, Number.POSITIVE_INFINITY) === null) continue
+        if (theirs.route(slot) === name) throw new Error(`${name} writes ${entry.keyBytes()}, lent to ${other.name}`)
+      }
+      return write(entry, slot, ...rest)
+    }
   }
 
   instance(name: string): Instance {

@@ -6,9 +6,8 @@ import { slotOf } from '../../model/slot.ts'
 import { Attempt, NOT_LOCKED } from '../attempt.ts'
 import type { Context } from '../context.ts'
 import { claimOf, type LockedKeys } from '../locks/primary/locked-keys.ts'
-import { type Operation, operationRow } from '../operation.ts'
+import { keysOf, type Operation, operationRow } from '../operation.ts'
 import { MAX_UNDO_BYTES } from '../options.ts'
-import { keysOf } from '../remote/remote-request.ts'
 
 /**
  * Why an attempt was void. `other slot`: it has needed a key there, or has met a limit that

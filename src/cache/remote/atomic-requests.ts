@@ -22,8 +22,7 @@ import { DirectAttempt, type Obstacle } from '../execute/direct-attempt.ts'
 import type { Executor, Finished } from '../execute/executor.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
 import type { Unit } from '../execute/unit-operations.ts'
-import { writeOfFunction } from '../execute/write-gate.ts'
-import { claimOf } from '../locks/primary/locked-keys.ts'
+import { claimOfFunction, writeOfFunction } from '../execute/write-gate.ts'
 import type { AckMode } from '../operation.ts'
 import { MAX_UNIT_RESULT_BYTES } from '../response-room.ts'
 import type { MessageWait } from './message-wait.ts'
@@ -331,10 +330,6 @@ export class AtomicRequests {
     const write = writeOfFunction(call, [slot], bytes)
     return { slot, claim: claimOfFunction(call), bytes, write, timing, execute, executeBesideLocks, fail }
   }
-}
-
-function claimOfFunction({ keys, isReadOnly, keyUse }: Pick<FunctionCall, 'keys' | 'isReadOnly' | 'keyUse'>) {
-  return () => claimOf(!isReadOnly, keyUse === 'named' ? keys : null)
 }
 
 function bytesOf(keys: readonly Buffer[]): number {

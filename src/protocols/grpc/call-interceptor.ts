@@ -16,6 +16,7 @@ import type { Clock } from '../../lib/clock.ts'
 import { CacheError } from '../../model/errors.ts'
 import type { Timing } from '../../model/timing.ts'
 import type { RefusalLog } from '../../observability/refusal-log.ts'
+import type { KeyOrder } from '../../requests/key-order.ts'
 import type { WorkTicket } from '../../requests/work-limit.ts'
 import type { AuthorizedCall, CallLogins } from './call-logins.ts'
 import { CallMemory } from './call-memory.ts'
@@ -92,6 +93,10 @@ class InterceptedCall extends ServerInterceptingCall implements AuthorizedCall {
 
   get room(): ResponseRoom | null {
     return this.#memory.room
+  }
+
+  get order(): KeyOrder | null {
+    return this.#connection?.order ?? null
   }
 
   get ticket(): WorkTicket | null {

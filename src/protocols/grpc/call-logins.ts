@@ -10,6 +10,7 @@ import type { Grant, LoginDone, Permission } from '../../connections/client-logi
 import { CacheError } from '../../model/errors.ts'
 import type { Timing } from '../../model/timing.ts'
 import type { ErrorBoundary } from '../../requests/error-boundary.ts'
+import type { KeyOrder } from '../../requests/key-order.ts'
 import type { UserCache } from '../../requests/user-cache.ts'
 import type { WorkTicket } from '../../requests/work-limit.ts'
 import type { Connections } from './connection.ts'
@@ -20,6 +21,7 @@ export interface AuthorizedCall {
   timing: Timing | null
   readonly room: ResponseRoom | null
   readonly ticket: WorkTicket | null
+  readonly order: KeyOrder | null
   /** Ends the call with an error, because its user has lost a permission. */
   revoke(loss: CacheError): void
 }
@@ -71,8 +73,11 @@ export class CallLogins {
   cacheOf(metadata: Metadata, timing: Timing, boundary: ErrorBoundary): UserCache {
     const authorized = this.#calls.get(metadata)
     if (authorized === undefined) throw new Error('the call is not authorized')
-    authorized.call.timing = timing
-    return authorized.grant.cache.forRequest(timing, boundary, authorized.call.room, authorized.call.ticket)
+    const { call, grant } = authorized
+    const cache = grant.cache.forRequest(timing, boundary, call.room, call.ticket)
+    call.timing = timing
+    cache.order = call.order
+    return cache
   }
 
   ended(metadata: Metadata): void {

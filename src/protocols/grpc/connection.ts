@@ -22,6 +22,7 @@ import type { Clock } from '../../lib/clock.ts'
 import { garbage } from '../../lib/garbage.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { ErrorBoundary } from '../../requests/error-boundary.ts'
+import { KeyOrder } from '../../requests/key-order.ts'
 import type { RefusableClient, WorkLimit, WorkTicket } from '../../requests/work-limit.ts'
 
 type ConnectionParts = ClientLoginParts & { readonly logger: Logger }
@@ -48,6 +49,7 @@ export class Connection implements MemoryClient, InputFlow {
   /** Limits the total size of the large requests that this connection receives at the same time. */
   readonly budget: Budget
   readonly socket: Socket
+  readonly order: KeyOrder = new KeyOrder()
   /** The calls with a large request that `budget` has admitted. */
   readonly uploads = new Set<Upload>()
   /** All calls with a large request, including those that wait for `budget`. */

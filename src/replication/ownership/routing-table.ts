@@ -136,10 +136,12 @@ export class RoutingTableBroadcast {
    * comes from a client that still waits for the response.
    */
   invalidate(rule: InvalidationRule, isRequest: boolean = false): void {
-    const { changes, hybrid, store } = this.#context
+    const { changes, hybrid, loans, store } = this.#context
     if (!store.invalidate(rule, hybrid.physicalMs())) return
     hybrid.observe(rule)
     this.#conflicts.onLateRule(rule, isRequest)
+    loans.interrupt()
+    loans.recallAll(() => changes.reportInvalidation(rule))
     changes.reportInvalidation(rule)
     // An invalidation of a key prefix triggers a broadcast only while it is recent. Members forget
     // old invalidations, so they would treat an old one as new each time it arrived, and send it

@@ -305,12 +305,24 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
   )
   counter(
     'replica_reads_forwarded_total',
-    'Reads with a maximum staleness that were forwarded, because no replica here was fresh enough.',
+    'Reads with a maximum staleness for which no replica here was fresh enough.',
     ({ cache }) => cache.replicaReadsForwardedTotal,
   )
   counter(
+    'borrowed_reads_total',
+    'Reads that this member answered with a value that their primary had lent.',
+    ({ cache }) => cache.borrowedReadsTotal,
+  )
+  counter(
+    'forwarded_reads_total',
+    'Reads that needed a hop to their primary. Those in transactions and scripts do not count.',
+    ({ cache }) => cache.forwardedReadsTotal,
+  )
+  counter('recalls_total', 'Messages with which this member recalled lent values.', ({ cache }) => cache.recallsTotal)
+  gauge('loan_bytes', 'Memory for borrowed values and for the marks of lent ones.', ({ cache }) => cache.loanBytes)
+  counter(
     'local_requests_total',
-    'Requests of its own clients that this member executed, as primary or from a replica.',
+    'Requests of its own clients that this member executed without a hop.',
     ({ cache }) => cache.localTotal,
   )
   counter(

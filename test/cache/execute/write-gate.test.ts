@@ -1,11 +1,13 @@
 /** Every way in which a write reaches its primary, with every delay of the write gate. */
+import { noClaim } from '../../../src/cache/locks/primary/locked-keys.ts'
+import { NO_BYTES } from '../../../src/lib/bytes.ts'
 import { Outlet } from '../../../src/model/reply-gate.ts'
 import '../../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Execute } from '../../../src/cache/cache.ts'
 import type { ClusterCache } from '../../../src/cache/cluster-cache.ts'
-import { type Waiter, type Write, WriteGate, writeOf, writeOfFunction } from '../../../src/cache/execute/write-gate.ts'
+import { type Waiter, type Write, writeOf, writeOfFunction } from '../../../src/cache/execute/write-gate.ts'
 import { OwnCalls } from '../../../src/cache/locks/own-calls.ts'
 import { CommitRecords } from '../../../src/cache/locks/primary/commit-records.ts'
 import { CopyServer } from '../../../src/cache/locks/primary/copy-server.ts'
@@ -26,7 +28,7 @@ import { BusyClock } from '../../support/busy-clock.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { ask, deleteOf, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { CacheCluster, TIMEOUT_MS } from '../cache-cluster.ts'
-import { FakeMember, FakeNetwork } from '../fakes.ts'
+import { FakeMember, FakeNetwork, gateOf } from '../fakes.ts'
 
 const test = suite('write gate')
 
@@ -274,10 +276,10 @@ function gateScene(admission: StoreLog['admission'] = 'accept', clock: FakeClock
   const member = new FakeMember('a', new FakeNetwork(clock))
   const log = { admission }
   member.store.log = log as StoreLog
-  const gate = new WriteGate(member.context())
+  const gate = gateOf(member.context())
   const events: string[] = []
   const wait = (changes: Partial<Write> = {}, deadlineMs: number = TIMEOUT_MS): Write => {
-    const write = { slots: [7], bytes: 1, ack: AckMode.Local, changedKeys: () => [], ...changes }
+    const write = { slots: [7], bytes: 1, ack: AckMode.Local, claim: noClaim, changedKeys: () => [], ...changes }
     const resume = () => events.push(gate.delayOf(write) ?? 'begin')
     const delay = gate.delayOf(write)
     assert.ok(delay)
@@ -305,14 +307,17 @@ test('a new replica is asked only about the slots that need it, and a script may
   const delays = writes.map((write) => gate.delayOf(write))
   assert.equal(delays, ['new-replica', 'new-replica', null, null])
   assert.equal(asked, ['2 k false', '2 s true'])
-  assert.equal([gate.isOpen(2, 1, AckMode.Local), gate.isOpen(2, 1, AckMode.Replica)], [true, false])
+  assert.equal(
+    [gate.isOpen(2, NO_BYTES, 0, 0, 1, AckMode.Local), gate.isOpen(2, NO_BYTES, 0, 0, 1, AckMode.Replica)],
+    [true, false],
+  )
 })
 
 test('a large write waits once, for its bytes in the replicas of its first slot', () => {
   const { clock, member, gate, events, wait } = gateScene()
   const asked: number[] = []
   Object.assign(member, { makeSpaceInCopies: (slot: number, bytes: number) => asked.push(slot, bytes) > 2 })
-  const isOpen = (bytes: number): boolean => gate.isOpen(7, bytes, AckMode.Local)
+  const isOpen = (bytes: number): boolean => gate.isOpen(7, NO_BYTES, 0, 0, bytes, AckMode.Local)
   assert.equal([MAKE_SPACE_BYTES - 1, MAKE_SPACE_BYTES].map(isOpen), [true, false])
   wait({ slots: [7, 8], bytes: MAKE_SPACE_BYTES })
   clock.advance(1)
@@ -323,16 +328,16 @@ test('a failing disk admits reads and no writes, and a member without a disk is 
   const { member, gate } = gateScene('refuse')
   assert.equal([gate.admits(getOf('k'), 7), gate.admits(setOf('k', 'v'), 7)], [true, false])
   member.store.log = null
-  assert.ok(gate.isOpen(7, 1, AckMode.Local))
+  assert.ok(gate.isOpen(7, NO_BYTES, 0, 0, 1, AckMode.Local))
 })
 
 test('a write passes the queue of the disk only while it is being dequeued', () => {
   const { clock, log, gate, events, wait } = gateScene('wait')
   const [, last] = [wait(), wait()]
   log.admission = 'accept'
-  assert.equal([gate.isOpen(7, 1, AckMode.Local), gate.delayOf(last)], [false, 'disk'])
+  assert.equal([gate.isOpen(7, NO_BYTES, 0, 0, 1, AckMode.Local), gate.delayOf(last)], [false, 'disk'])
   clock.advance(DISK_CHECK_MS)
-  assert.ok(gate.isOpen(7, 1, AckMode.Local))
+  assert.ok(gate.isOpen(7, NO_BYTES, 0, 0, 1, AckMode.Local))
   log.admission = 'wait'
   assert.equal([events, gate.delayOf(last)], [['begin', 'begin'], 'disk'])
 })
@@ -392,7 +397,7 @@ function lockScene() {
     lockedKeys: new LockedKeys(),
     retryQueued() {},
   }
-  const [context, writeGate] = [member.context(), gate as unknown as WriteGate]
+  const [context, writeGate] = [member.context(), gate as unknown as ReturnType<typeof gateOf>]
   const table = new LockTable(context, router as unknown as RequestRouter, writeGate)
   const calls = new OwnCalls(context)
   new CopyServer(context, calls, table, new LockedWrites(context), new CommitRecords(context, calls), writeGate)

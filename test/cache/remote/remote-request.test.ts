@@ -4,7 +4,6 @@ import * as assert from 'uvu/assert'
 import { DiskWait } from '../../../src/cache/execute/disk-wait.ts'
 import { Executor } from '../../../src/cache/execute/executor.ts'
 import { OperationRunner } from '../../../src/cache/execute/operation-runner.ts'
-import { WriteGate } from '../../../src/cache/execute/write-gate.ts'
 import { Condition, ExpiryMode, Flag, Op, type Operation } from '../../../src/cache/operation.ts'
 import { encodeRequest, ResponseStatus, readError, writeOutcome } from '../../../src/cache/remote/operation-messages.ts'
 import { transactionRequest } from '../../../src/cache/remote/remote-request.ts'
@@ -12,7 +11,7 @@ import { CallKind } from '../../../src/generated/peer.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { type Change, getOf, operationOf, setOf } from '../../support/operations.ts'
-import type { FakeNetwork } from '../fakes.ts'
+import { type FakeNetwork, gateOf } from '../fakes.ts'
 import { MIB, SLOT, TIMEOUT_MS, term, trio } from '../trio.ts'
 
 const test = suite('remote request')
@@ -368,7 +367,7 @@ test('a malformed response reports no results before it throws', () => {
     new OperationRunner(a.store, a, a.hybrid, () => 'a', MIB),
     a,
     new DiskWait(a.store),
-    new WriteGate(a.context()),
+    gateOf(a.context()),
   )
   const request = transactionRequest(
     [getOf('k'), getOf('k'), getOf('k')],

@@ -8,6 +8,7 @@
  * Some rules matter only in states that random runs rarely reach. Their mutants name a test instead
  * of a seed.
  */
+import { LOAN_MUTANTS } from '../loans/mutants.ts'
 import { SEVERAL_KEYS_MUTANTS } from '../several-keys/mutants.ts'
 import type { Mutant } from './rewrites.ts'
 
@@ -915,4 +916,5 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     test: 'a bulk transaction holds up the requests for its keys',
   },
   ...SEVERAL_KEYS_MUTANTS,
+  ...LOAN_MUTANTS,
 }

@@ -31,6 +31,7 @@ export type Mutant = {
 interface SeveralKeysFlags {
   readonly fault?: string
   readonly kinds?: string
+  readonly hot?: boolean
 }
 
 const SOURCE = new URL('../../../src/', import.meta.url).href

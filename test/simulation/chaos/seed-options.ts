@@ -7,4 +7,5 @@ export const SEED_OPTIONS = {
   fault: { type: 'string' },
   kinds: { type: 'string' },
   'one-slot': { type: 'boolean' },
+  hot: { type: 'boolean' },
 } as const

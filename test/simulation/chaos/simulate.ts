@@ -39,8 +39,8 @@ const { values } = parseArgs({
 const passed = Object.entries(values)
   .filter(([name]) => name in SEED_OPTIONS && name !== 'trace')
   .map(([name, value]) => (value === true ? `--${name}` : `--${name}=${value}`))
-if (values['several-keys'] !== true && (values.fault ?? values.kinds ?? values['one-slot']) !== undefined)
-  throw new Error('--fault, --kinds and --one-slot need --several-keys')
+if (values['several-keys'] !== true && (values.fault ?? values.kinds ?? values['one-slot'] ?? values.hot) !== undefined)
+  throw new Error('--fault, --kinds, --one-slot and --hot need --several-keys')
 /** A history of several keys fills a screen. */
 const MAX_TOLD = values['several-keys'] === true ? 1 : 10
 
@@ -112,7 +112,7 @@ async function runAll(from: number, count: number): Promise<void> {
 function help(): void {
   console.log(
     'npm run simulate -- [--seeds N] [--from K] [--seed S] [--mutant NAME] [--slots N] [--trace]\n' +
-      '  [--several-keys [--fault none|kill|pause|update] [--kinds KIND,...] [--one-slot]]\n\n' +
+      '  [--several-keys [--fault none|kill|pause|update] [--kinds KIND,...] [--one-slot] [--hot]]\n\n' +
       `Kinds: ${Object.keys(KINDS).join(', ')}\n\nInvariants:`,
   )
   for (const [name, meaning] of Object.entries(INVARIANTS)) console.log(`  ${name}: ${meaning}`)

@@ -10,6 +10,9 @@ import type { Connection, Service } from './service.ts'
 /** The search of the checker grows quickly with the length of a history. */
 const REQUESTS = 21
 const KINDS_OF_A_MIX = 3
+/** Together, these reads take longer than a slot rests after the write of another episode. */
+const WARMING_READS = 30
+const WARMING_PAUSE_MS = 8
 
 export interface Sent {
   readonly name: string
@@ -29,6 +32,8 @@ export interface EpisodeParts {
   /** Returns how long a client waits before its next request, or `null` if it sends no more. */
   readonly pauseMs: () => number | null
   readonly onSent: (sent: Sent) => void
+  /** Whether the keys are read so often before the clients start that other members borrow them. */
+  readonly isHot: boolean
 }
 
 export class Episode {
@@ -52,11 +57,32 @@ export class Episode {
 
   /** Writes the first values, and then starts the clients. */
   start(first: readonly Command[] = this.#commands.first()): void {
-    const { random, kinds, clients } = this.#parts
-    if (first.length > 0) {
-      this.#request('first value', 'command', first.slice(0, 1), () => this.start(first.slice(1)))
+    if (first.length > 0) this.#request('first value', 'command', first.slice(0, 1), () => this.start(first.slice(1)))
+    else this.#warm(this.#parts.isHot ? WARMING_READS : 0)
+  }
+
+  /** Nobody writes meanwhile, so these reads are left out of the history. */
+  #warm(reads: number): void {
+    const { clock, random, service } = this.#parts
+    if (reads === 0) {
+      this.#startClients()
       return
     }
+    service.lend('resp', random, (connection, release) =>
+      send(
+        connection,
+        'command',
+        this.#commands.last().filter(([name]) => name === 'GET'),
+        () => {
+          release()
+          clock.after(WARMING_PAUSE_MS, () => this.#warm(reads - 1))
+        },
+      ),
+    )
+  }
+
+  #startClients(): void {
+    const { random, kinds, clients } = this.#parts
     const mixes = MIXES.map((mix) => mix.filter((kind) => kinds.includes(kind))).filter((mix) => mix.length > 0)
     const chosen = sample(random, pick(random, mixes), KINDS_OF_A_MIX)
     // A client that keeps to one kind is not slowed down by the others.

@@ -140,6 +140,7 @@ const gets = (of: Commands): Command[] => of.strings().map((key) => ['GET', key]
 
 export const KINDS = {
   get: ['command', (of) => [of.read()]],
+  'get-string': ['command', (of) => [of.get()]],
   set: ['command', (of) => [of.set()]],
   del: ['command', (of) => [of.del()]],
   change: ['command', (of) => [of.change()]],
@@ -174,6 +175,7 @@ export type Kind = keyof typeof KINDS
 
 /** Kinds that use the same keys. A history takes a few kinds of one mix, so that they meet. */
 export const MIXES: readonly (readonly Kind[])[] = [
+  ['get-string', 'set', 'del', 'mset', 'rename', 'finding-script', 'exec-write', 'mget'],
   ['set', 'mget', 'exec-get', 'post-get', 'post-exec-get'],
   ['set', 'mset', 'post-set', 'post-same', 'mget', 'post-get', 'exec-get'],
   ['set', 'del', 'exists', 'msetnx', 'rename', 'mset'],

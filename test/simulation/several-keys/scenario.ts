@@ -26,6 +26,8 @@ export interface ScenarioOptions {
   readonly kinds?: readonly Kind[] | undefined
   /** Puts the keys of each episode into one slot. */
   readonly oneSlot?: boolean | undefined
+  /** Makes the keys hot, so that members borrow them. Default: for every other four seeds. */
+  readonly hot?: boolean | undefined
   /** Prints all requests, and the logs of the members. */
   readonly print?: boolean
 }
@@ -47,8 +49,15 @@ export function severalKeys(seed: number, options: ScenarioOptions = {}): Outcom
   return new Scenario(seed, options).run()
 }
 
-/** Reads the options `--fault`, `--kinds` and `--one-slot`. Throws if a name is unknown. */
-export function optionsOf(flags: { fault?: string; kinds?: string; 'one-slot'?: boolean }): ScenarioOptions {
+/**
+ * Reads the options `--fault`, `--kinds`, `--one-slot` and `--hot`. Throws if a name is unknown.
+ */
+export function optionsOf(flags: {
+  fault?: string
+  kinds?: string
+  'one-slot'?: boolean
+  hot?: boolean
+}): ScenarioOptions {
   const known = <T extends string>(name: string, names: readonly T[]): T => {
     if (names.includes(name as T)) return name as T
     throw new Error(`${name} is not one of ${names.join(', ')}`)
@@ -57,6 +66,7 @@ export function optionsOf(flags: { fault?: string; kinds?: string; 'one-slot'?: 
     fault: flags.fault === undefined ? undefined : known(flags.fault, FAULTS),
     kinds: flags.kinds?.split(',').map((name) => known(name, Object.keys(KINDS) as Kind[])),
     oneSlot: flags['one-slot'],
+    hot: flags.hot,
   }
 }
 
@@ -111,6 +121,8 @@ class Scenario {
       run.runUntil(() => this.#episodes.every(({ final }) => final !== null), HANG_MS, 'the final reads')
       const broken = this.#episodes.filter((episode) => !this.#judge(episode))
       this.#plan += `; ${broken.length} of ${this.#episodes.length} histories are broken, ${this.#exemptions.undecided} undecided`
+      const borrowed = [...run.instances.values()].map(({ node }) => node.stats().cache.borrowedReadsTotal)
+      this.#answers['borrowed'] = borrowed.reduce((sum, reads) => sum + reads)
     } catch (error) {
       this.#verdict.broken('requests succeed', (error as Error).stack ?? '')
     }
@@ -212,6 +224,7 @@ class Scenario {
         if (clock.now() < this.#faultMs) return random.next() * 0.2
         return afterFaultMs !== null && left-- > 0 ? random.next() * afterFaultMs : null
       },
+      isHot: this.#options.hot ?? Math.floor(this.#seed / FAULTS.length) % 2 === 1,
       onSent: ({ name, commands, result }) => {
         this.#answers[result.outcome] = (this.#answers[result.outcome] ?? 0) + 1
         this.#trace.effect(`${name}: ${JSON.stringify([commands, result])}`)

@@ -23,10 +23,9 @@ import { type Attempt, FINAL_ATTEMPT, NOT_LOCKED } from '../../attempt.ts'
 import type { Context } from '../../context.ts'
 import type { Writes } from '../../execute/key-writer.ts'
 import { OperationRunner } from '../../execute/operation-runner.ts'
-import { Condition, Flag, Op, type Operation, type Outcome, operationRow, Result } from '../../operation.ts'
+import { Condition, Flag, keysOf, Op, type Operation, type Outcome, operationRow, Result } from '../../operation.ts'
 import { LOCK_MS, MAX_BLIND_OPERATIONS, MAX_LOCKED_KEYS, MIN_FOUND_KEYS } from '../../options.ts'
 import type { Locked, LockedWrite } from '../../remote/lock-calls.ts'
-import { keysOf } from '../../remote/remote-request.ts'
 import { RemoteCollection, RemoteCommands } from './remote-collection.ts'
 
 /** The estimated memory of an entry in addition to its key and value, for `Op.Describe`. */

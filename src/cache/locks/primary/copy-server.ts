@@ -38,7 +38,7 @@ import {
 import type { OwnCalls } from '../own-calls.ts'
 import type { CommitRecords } from './commit-records.ts'
 import type { Lock, LockedSlots, LockTable } from './lock-table.ts'
-import { claimOf } from './locked-keys.ts'
+import { claimOf, noClaim } from './locked-keys.ts'
 import type { LockedWrites } from './locked-writes.ts'
 
 type LockCall = ValueOf<typeof LOCK.request>
@@ -97,10 +97,13 @@ export class CopyServer {
       return
     }
     const slots = [...new Set(keys.map((key) => slotOf(key)))]
-    const write = isReadOnly ? null : { slots, bytes: 0, ack: ack as AckMode, changedKeys: () => keys }
+    const claim = claimOf(!isReadOnly, keys)
+    const write = isReadOnly
+      ? null
+      : { slots, bytes: 0, ack: ack as AckMode, claim: () => claim, changedKeys: () => keys }
     const locked = (lock: Lock | 'refused' | CacheError): void =>
       respond(lock === 'refused' || lock instanceof CacheError ? lock : this.#entriesOf(lock, keys, takesRemoteStrings))
-    this.#locks.acquire({ id, slots, ...claimOf(write !== null, keys), waitMs, write, respond: locked })
+    this.#locks.acquire({ id, slots, ...claim, waitMs, write, respond: locked })
   }
 
   /** Like `#lock`, for further keys of a holder that has a lock here. Refused if it has none. */
@@ -276,6 +279,7 @@ function writeOfCommit({ ack, writes }: Unlock): Write | null {
     bytes: writes.reduce((most, write) => Math.max(most, sizeOf(write)), 0),
     ack: ack as AckMode,
     changedKeys: () => writes.filter(({ delta }) => delta !== null).map(({ entry }) => entry.keyBytes()),
+    claim: noClaim,
     isCommit: true,
   }
 }

@@ -27,6 +27,7 @@ import { executeOperations } from '../operation-parts.ts'
 import type { OwnCalls } from '../own-calls.ts'
 import type { CommitRecords } from './commit-records.ts'
 import type { Lock, LockTable } from './lock-table.ts'
+import { type Claim, noClaim } from './locked-keys.ts'
 import type { LockedWrites } from './locked-writes.ts'
 
 export interface PartRunnerContext {
@@ -115,8 +116,9 @@ export class PartRunner {
         else respond({ ...this.#resultsOf(from, [], null), isFull, isDiskFailing, isNearLimit })
       }
     }
-    const keys = keyHashes.length > 0 ? new Set(keyHashes) : null
-    locks.acquire({ id, slots, keys, writes, waitMs, write: writes ? writeOf(call, slots, 0) : null, respond: locked })
+    const claim = { writes, keys: keyHashes.length > 0 ? new Set(keyHashes) : null }
+    const write = writes ? writeOf(call, slots, 0, () => claim) : null
+    locks.acquire({ id, slots, ...claim, waitMs, write, respond: locked })
   }
 
   #sizeOf(key: Buffer): number {
@@ -145,7 +147,7 @@ export class PartRunner {
       return
     }
     const largest = parts.reduce((most, part) => (part.body.length > most.body.length ? part : most))
-    const write = writes ? { ...writeOf(call, [largest.slot], largest.body.length), isCommit: true } : null
+    const write = writes ? { ...writeOf(call, [largest.slot], largest.body.length, noClaim), isCommit: true } : null
     locks.whenWritable(id, write, (lock) => {
       if (lock === null) respond(REFUSED)
       else if (!parts.every(({ slot }) => lock.slots.has(slot))) {
@@ -244,6 +246,6 @@ export class PartRunner {
   }
 }
 
-function writeOf({ ack }: PartsCall, slots: readonly number[], bytes: number): Write {
-  return { slots, bytes, ack, changedKeys: () => NO_KEYS, mayChangeOthers: true }
+function writeOf({ ack }: PartsCall, slots: readonly number[], bytes: number, claim: () => Claim): Write {
+  return { slots, bytes, ack, claim, changedKeys: () => NO_KEYS, mayChangeOthers: true }
 }
