@@ -88,17 +88,16 @@ test('listeners hear of a flush when no loan is left, and its member has none fr
   scene.say(scene.primary, [`SET ${scene.tag} old`])
   const loans: (string | undefined)[] = []
   const heard = (): void => void loans.push(scene.loan(scene.tag))
-  scene.third.node.internals.replication.observe({ changed: () => {}, invalidated: heard, reset: () => {} }, () => {})
+  scene.primary.node.internals.replication.observe({ changed: () => {}, invalidated: heard, reset: () => {} }, () => {})
   scene.clock.advance(1000)
   const flushAt = ({ clock, node }: Instance): void =>
     node.internals.replication.invalidate({ scope: 'prefix', prefix: Buffer.from('{'), ms: clock.wallMs(), counter: 9 })
   scene.borrow(scene.tag)
-  scene.stall()
-  scene.network.cut(scene.third.host, scene.borrower.host)
+  scene.cutOff([scene.primary], 0)
   loans.length = 0
   flushAt(scene.primary)
   scene.clock.advance(400)
-  assert.equal([loans[0], loans.at(-1)], ['old', undefined])
+  assert.equal(loans, ['old', undefined])
   scene.network.joinAll()
   scene.clock.advance(SLOW_PENALTY_MS)
   scene.say(scene.primary, [`SET ${scene.tag} old`])
@@ -255,16 +254,14 @@ test('slots move only after their loans have ended', () => {
   assert.is(loan, undefined)
 })
 
-test('a failover ends the read leases before the new primary writes', () => {
+test('a failover ends the read leases before there is a new primary', () => {
   const scene = new LoanScene({ nodes: 4 })
   scene.say(scene.primary, [`SET ${scene.tag} old`])
   scene.borrow(scene.tag)
   scene.stall()
   scene.kill(scene.primary.name)
-  let loan: string | undefined
-  const ms = scene.time(scene.third, [`SET ${scene.tag} new`], () => (loan = scene.loan(scene.tag)))
-  assert.ok(ms < READ_LEASE_MS, `the failover takes ${ms} ms`)
-  assert.is(loan, undefined)
+  scene.runUntil(() => partOf(scene.third, scene.tag) === 'primary', READ_LEASE_MS, 'the failover', 0.1)
+  assert.is(scene.loan(scene.tag), undefined)
 })
 
 test('loans do not outlive a restart of their primary', () => {

@@ -81,7 +81,13 @@ export const SEVERAL_KEYS_MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'undone-writes-replicated': {
     consequence: 'a replica keeps the writes of a stopped script',
-    rewrites: [{ file: 'replication/stream/sender.ts', find: 'this.#frames.rewindUnit()', replace: '' }],
+    rewrites: [
+      {
+        file: 'replication/stream/sender.ts',
+        find: 'this.#frames.rewindUnit()\n    this.memory',
+        replace: 'this.memory',
+      },
+    ],
     file: 'stopped-scripts.test.ts',
     test: 'leaves no trace',
   },
