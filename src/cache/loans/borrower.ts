@@ -55,9 +55,10 @@ export class Borrower {
   constructor(context: Context, memory: LoanMemory) {
     this.#context = context
     this.#memory = memory
-    context.calls.handle(CallKind.RECALL, (from, body, respond) => {
-      const account = this.#accounts.get(from.name)
-      const recalls = readRecalls(new ByteReader(body))
+    context.calls.handle(CallKind.RECALL, (_from, body, respond) => {
+      const request = new ByteReader(body)
+      const account = this.#accounts.get(request.text())
+      const recalls = readRecalls(request)
       if (account !== undefined) this.#recalled(account, recalls)
       respond?.(NO_BYTES)
     })
@@ -159,8 +160,8 @@ export class Borrower {
     const { calls, clock } = this.#context
     const { confirmed, givesBack, reads, wanted } = account
     const hashes = [...wanted.keys()]
-    const request = new ByteWriter().u48(confirmed).u8(givesBack ? 1 : 0)
-    request.u16(wanted.size)
+    const request = new ByteWriter().text(this.#context.name()).u48(confirmed)
+    request.u8(givesBack ? 1 : 0).u16(wanted.size)
     for (const key of wanted.values()) request.block(key)
     request.raw(reads.view())
     reads.reset()

@@ -57,7 +57,7 @@ export class Lender {
     this.#memory = memory
     this.#sendSoon = coalesced(clock, 'soon', () => this.#sendRecalls())
     this.#resumeLater = coalesced(clock, PROMISE_CHECK_MS, () => this.#resume())
-    calls.handle(CallKind.BORROW, (from, body, respond) => respond?.(this.#serve(from.name, new ByteReader(body))))
+    calls.handle(CallKind.BORROW, (_from, body, respond) => respond?.(this.#serve(new ByteReader(body))))
   }
 
   /** Whether a write of this key must `wait`. Starts the recall. Allocates nothing otherwise. */
@@ -161,7 +161,8 @@ export class Lender {
         else marks.slowUntilMs = clock.now() + SLOW_PENALTY_MS
       }
       this.recallsTotal++
-      calls.call(name, CallKind.RECALL, writeRecalls(new ByteWriter(), recalls).view(), RECALL_MS, answered, true)
+      const body = writeRecalls(new ByteWriter().text(this.#context.name()), recalls).view()
+      calls.call(name, CallKind.RECALL, body, RECALL_MS, answered, true)
     }
   }
 
@@ -184,8 +185,9 @@ export class Lender {
     this.#memory.markBytes = this.#marked.reduce((sum, { bytes }) => sum + bytes, 0)
   }
 
-  #serve(name: string, request: ByteReader): Buffer {
+  #serve(request: ByteReader): Buffer {
     const { clock, hybrid, ownership, random, store } = this.#context
+    const name = request.text()
     this.routesChanged()
     const marks = this.#byName.getOrInsertComputed(name, () => new Marks(Math.floor(random.next() * FIRST_NUMBERS)))
     const [confirmed, givesBack] = [request.u48(), request.u8() === 1]
@@ -218,8 +220,7 @@ export class Lender {
     if (!ownership.executes(slot) || clock.cachedNow() < (this.#restsUntilMs[slot] as number)) return false
     if (response.length > MAX_GRANTED_BYTES || markBytes > limitBytes * MARKS_SHARE) return false
     if (!store.peek(key, 0, key.length, found, slot) || !found.isLive(nowMs) || store.isInvalidated(found)) return false
-    // A tag rule is applied and reported key by key, in the background. Loans could not follow
-    // that.
+    // Loans could not follow a tag rule, which is applied and reported key by key.
     if (isCollection(found.kind) || found.tagsLength > 0 || found.bytes > MAX_LOAN_BYTES) return false
     if (!marks.add(slot, hashOf(key, 0, key.length))) return false
     const lifetimeMs = found.expiresAtMs === NEVER ? MAX_LIFETIME_MS : found.expiresAtMs - nowMs

@@ -2,11 +2,12 @@
  * Loan messages. Keys are recalled by their hashes, so a collision only ends a loan early.
  *
  *     recalls          u48 number of recalls so far | u8 all | u16 n | n x u32 hash
- *     RECALL call      recalls. The response is empty, and confirms them
- *     BORROW call      u48 number of confirmed recalls | u8 gives everything back |
+ *     RECALL call      text sender | recalls. The response is empty, and confirms them
+ *     BORROW call      text sender | u48 number of confirmed recalls | u8 gives everything back |
  *                      u16 n | n x (u32 length | wanted key) | any number of (u32 length | read key)
  *     BORROW response  empty for a refusal, or recalls | n x (u32 lifetime in ms [| value])
  *
+ * A call names its sender, because a relayed one seems to come from the member that relays it.
  * A lifetime of 0 refuses the key. A value has the form of `value-messages.ts`.
  */
 import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'

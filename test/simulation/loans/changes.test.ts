@@ -192,6 +192,16 @@ test('a write after the end of a read lease needs no recall, and the renewal end
   assert.equal(scene.read(scene.borrower, [key]), ['new'])
 })
 
+test('loans and recalls that a third member relays keep their sender', () => {
+  const scene = new LoanScene()
+  scene.say(scene.primary, [`SET ${scene.tag} old`])
+  scene.stall()
+  scene.clock.advance(10_000)
+  scene.borrow(scene.tag)
+  assert.ok(scene.time(scene.primary, [`SET ${scene.tag} new`]) < 50)
+  assert.is(scene.loan(scene.tag), undefined)
+})
+
 test('a recall that overtakes its loan wins', () => {
   const scene = new LoanScene({ network: { minDelayMs: 0.1, maxDelayMs: 10 } })
   scene.say(scene.primary, [`SET ${scene.tag} v`])

@@ -59,6 +59,11 @@ export const LOAN_MUTANTS: Readonly<Record<string, Mutant>> = {
     'the renewal ends the loan',
     without(BORROWER, '    this.#end(account, recalls)\n'),
   ),
+  'relay-taken-for-lender': changes(
+    'a relayed recall ends no loan',
+    'relays',
+    without(BORROWER, 'get(request.text())', 'get(request.text() && _from.name)'),
+  ),
   'overtaken-loan-kept': changes(
     'a slow response brings a value that was recalled already',
     'overtakes its loan',
