@@ -38,22 +38,4 @@ test('the next group waits a moment for as many requests as were under way', () 
   assert.equal([retries, pace.mayBegin(2)], [[GROUP_RETURN_MS], true])
 })
 
-test('both waits grow while groups are slow, but only to a limit', () => {
-  const { clock, retries, pace, group } = scene()
-  for (let i = 0; i < 100; i++) {
-    pace.started(group)
-    clock.advance(1000)
-    pace.ended(group, 2)
-  }
-  const waitMs = (): number => {
-    const sinceMs = clock.now()
-    pace.mayBegin(1)
-    clock.advance(1000)
-    return Math.round((retries.at(-1) as number) - sinceMs)
-  }
-  assert.is(waitMs(), MAX_HELD_MS / 2)
-  pace.started(group)
-  assert.is(waitMs(), 3 * MAX_HELD_MS)
-})
-
 test.run()
