@@ -118,8 +118,10 @@ export class PrimaryWrites {
    * them agree on which entries are hot.
    */
   onEntryRead(entry: Entry, slot: number, accessMark: number): void {
-    if (!this.#table.isPrimary(slot)) this.#parts.streams.of(slot)?.reportRead(entry)
-    else for (const replica of this.#replicas.of(slot)) replica.writeAccess(entry, accessMark)
+    const { hybrid, store } = this.#context
+    const isUrgent = store.epochs.areShort(hybrid.physicalMs())
+    if (!this.#table.isPrimary(slot)) this.#parts.streams.of(slot)?.reportRead(entry, isUrgent)
+    else for (const replica of this.#replicas.of(slot)) replica.writeAccess(entry, accessMark, isUrgent)
   }
 
   /**

@@ -94,6 +94,8 @@ export const REMOVED_SHARE = 1 / 1024
  */
 export const EPOCH_SHARE = 1 / 8
 export const MAX_EPOCH_MS = 240_000
+/** Reports wait for a heartbeat, unless the last two epochs took less than this together. */
+export const SHORT_EPOCHS_MS = 4000
 
 /**
  * A string that outgrows its block gets up to this share of spare bytes. Lower: APPEND copies the

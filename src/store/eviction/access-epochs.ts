@@ -9,7 +9,7 @@
  * `EPOCH_SHARE` of the memory, or after `MAX_EPOCH_MS`. A primary also ends its epoch if a replica
  * has begun two epochs meanwhile, because the replica's content is replaced faster.
  */
-import { EPOCH_SHARE, MAX_EPOCH_MS } from '../options.ts'
+import { EPOCH_SHARE, MAX_EPOCH_MS, SHORT_EPOCHS_MS } from '../options.ts'
 import { isAccessedBefore } from './eviction-policy.ts'
 
 export class AccessEpochs {
@@ -24,6 +24,11 @@ export class AccessEpochs {
    */
   isFirstAccess(mark: number): boolean {
     return isAccessedBefore(mark, this.#beganMs)
+  }
+
+  /** Whether the content is replaced so fast that reports of reads must not wait. */
+  areShort(nowMs: number): boolean {
+    return nowMs - this.previousMs < SHORT_EPOCHS_MS
   }
 
   onInsert(granules: number, limitGranules: number, nowMs: number): void {

@@ -12,7 +12,7 @@ const kinds = (Object.keys(KINDS) as Kind[]).filter((kind) => !/keyless|exec-sto
 
 for (const fault of ['none', 'kill', 'pause'] as const)
   test(`requests within one slot keep the promise, with the fault ${fault}`, () => {
-    const { plan, story, answers } = severalKeys(2, { fault, kinds, oneSlot: true })
+    const { plan, story, answers } = severalKeys(4, { fault, kinds, oneSlot: true })
     assert.is(story[0], undefined, plan)
     assert.is(answers['unknown'] !== undefined, fault !== 'none', JSON.stringify(answers))
   })
