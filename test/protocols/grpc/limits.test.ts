@@ -153,7 +153,10 @@ test('100 large writes at once are slowed down', () => {
   return withServer({ clientMemory: memory }, async ({ cache, client }) => {
     const value = Buffer.alloc(MIB, 'x')
     cache.hold()
-    const responses = concurrently(() => client.call<Partial<Failure>>('Set', { key, value }))
+    let count = 0
+    const responses = concurrently(() =>
+      client.call<Partial<Failure>>('Set', { key: Buffer.from(`k${count++}`), value }),
+    )
     await until(() => cache.waiting >= 7)
     await steady(() => memory.inputBytes)
     assert.is(cache.waiting, 7)
