@@ -8,56 +8,84 @@
  */
 import type { Cache } from '../cache/cache.ts'
 import { AckMode, NO_PREDECESSOR, type Operation, type Outcome, operationRow } from '../cache/operation.ts'
+import { ABANDONED, isAbandoned } from '../cache/requester.ts'
+import type { Clock } from '../lib/clock.ts'
 import { hashOf } from '../lib/hash.ts'
 import type { Done } from '../model/errors.ts'
+import type { ErrorBoundary } from './error-boundary.ts'
+
+interface Request {
+  readonly cache: Cache
+  readonly operation: Operation
+  readonly done: Done<Outcome>
+  readonly boundary: ErrorBoundary
+  readonly sinceMs: number
+}
 
 /** The unanswered requests for a key, since the first write among them. */
 interface Lane {
-  begun: number
+  readonly hash: number
+  readonly begun: Set<Request>
   /** `Operation.batch` of the last one that has begun. */
   batch: number
-  /** Each returns false if it must wait longer. */
-  readonly waiting: (() => boolean)[]
+  readonly waiting: Request[]
   isResuming: boolean
 }
 
 export class KeyOrder {
+  readonly #clock: Clock
   readonly #lanes = new Map<number, Lane>()
 
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
   /** Like `Cache.execute`, but the operation must stay valid until `done` is called. */
-  execute(cache: Cache, operation: Operation, done: Done<Outcome>): void {
+  execute(cache: Cache, operation: Operation, done: Done<Outcome>, boundary: ErrorBoundary): void {
     const { ack, code, key, keyStart, keyEnd } = operation
     const opensLane = ack === AckMode.Local && operationRow(code)?.writes === true
     const hash = opensLane || this.#lanes.size > 0 ? hashOf(key, keyStart, keyEnd) : 0
     const lane = opensLane ? this.#lanes.getOrInsertComputed(hash, newLane) : this.#lanes.get(hash)
-    if (lane === undefined) {
-      cache.execute(operation, done)
-      return
-    }
-    const finish: Done<Outcome> = (...result) => {
-      done(...result)
-      if (--lane.begun === 0) this.#resume(hash, lane)
-    }
-    lane.waiting.push(() => {
-      operation.batch = lane.begun === 0 ? NO_PREDECESSOR : lane.batch
-      if (lane.begun > 0 && !cache.keepsOrder(operation)) return false
-      lane.begun++
-      cache.execute(operation, finish)
-      lane.batch = operation.batch
-      return true
-    })
-    if (lane.waiting.length === 1) this.#resume(hash, lane)
+    if (lane === undefined) cache.execute(operation, done)
+    else if (lane.waiting.push({ cache, operation, done, boundary, sinceMs: this.#clock.cachedNow() }) === 1)
+      this.#resume(lane)
   }
 
-  #resume(hash: number, lane: Lane): void {
+  #resume(lane: Lane): void {
+    const { begun, waiting } = lane
     if (lane.isResuming) return
     lane.isResuming = true
-    while (lane.waiting[0]?.() === true) lane.waiting.shift()
-    lane.isResuming = false
-    if (lane.begun === 0) this.#lanes.delete(hash)
+    try {
+      for (let next = waiting[0]; next !== undefined; next = waiting[0]) {
+        next.operation.batch = begun.size === 0 ? NO_PREDECESSOR : lane.batch
+        if (begun.size > 0 && !next.cache.keepsOrder(next.operation)) break
+        this.#begin(lane, waiting.shift() as Request)
+      }
+    } finally {
+      lane.isResuming = false
+    }
+    if (begun.size === 0) this.#lanes.delete(lane.hash)
+  }
+
+  #begin(lane: Lane, request: Request): void {
+    const { boundary, cache, done, operation, sinceMs } = request
+    const finish: Done<Outcome> = (...result) => {
+      lane.begun.delete(request)
+      done(...result)
+      if (lane.begun.size === 0) this.#resume(lane)
+    }
+    lane.begun.add(request)
+    try {
+      if (isAbandoned(operation, this.#clock.cachedNow() - sinceMs)) finish(ABANDONED, null)
+      else cache.execute(operation, finish)
+    } catch (error) {
+      lane.begun.delete(request)
+      boundary.fail(error)
+    }
+    lane.batch = operation.batch
   }
 }
 
-function newLane(): Lane {
-  return { begun: 0, batch: NO_PREDECESSOR, waiting: [], isResuming: false }
+function newLane(hash: number): Lane {
+  return { hash, begun: new Set(), batch: NO_PREDECESSOR, waiting: [], isResuming: false }
 }

@@ -119,7 +119,7 @@ test('gRPC: the client cancels the call, or its deadline passes', () => {
   return withGrpc({ cache }, async ({ client }) => {
     for (const [method, request] of [
       ['Set', { key: Buffer.from('k'), value: Buffer.from('v') }],
-      ['Delete', { key: Buffer.from('k') }],
+      ['Delete', { key: Buffer.from('other') }],
     ] as const) {
       // A deadline may pass before the call is sent, so it grows until the call has arrived.
       for (let ms = 50; cache.requesters.length === 0; ms *= 2)

@@ -49,7 +49,7 @@ export class Connection implements MemoryClient, InputFlow {
   /** Limits the total size of the large requests that this connection receives at the same time. */
   readonly budget: Budget
   readonly socket: Socket
-  readonly order: KeyOrder = new KeyOrder()
+  readonly order: KeyOrder
   /** The calls with a large request that `budget` has admitted. */
   readonly uploads = new Set<Upload>()
   /** All calls with a large request, including those that wait for `budget`. */
@@ -82,6 +82,7 @@ export class Connection implements MemoryClient, InputFlow {
     this.socket = socket
     this.#boundary = boundary
     this.#clock = boundary.clock(loginParts.clock)
+    this.order = new KeyOrder(loginParts.clock)
     this.#account = clientMemory.open(this, this)
     this.#work = clientMemory.work
     socket.once('close', () => {

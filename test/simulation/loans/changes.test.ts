@@ -4,7 +4,10 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Marks } from '../../../src/cache/loans/marks.ts'
 import { READ_LEASE_MS, SLOW_PENALTY_MS } from '../../../src/cache/loans/options.ts'
+import type { Operation, Outcome } from '../../../src/cache/operation.ts'
+import type { Done } from '../../../src/model/errors.ts'
 import { slotOf } from '../../../src/model/slot.ts'
+import { ErrorBoundary } from '../../../src/requests/error-boundary.ts'
 import { KeyOrder } from '../../../src/requests/key-order.ts'
 import type { Instance } from '../../support/cluster.ts'
 import { ask, getOf, setOf } from '../../support/operations.ts'
@@ -111,8 +114,11 @@ test('concurrent calls of one connection keep their order for a lent key', () =>
   for (const { node } of [scene.primary, scene.borrower, scene.third]) {
     scene.say(scene.primary, [`SET ${scene.tag} 0`])
     scene.borrow(scene.tag)
-    const order = new KeyOrder()
-    const cache = { execute: order.execute.bind(order, node.cache) }
+    const boundary = new ErrorBoundary((error) => assert.unreachable(String(error)))
+    const order = new KeyOrder(scene.clock)
+    const cache = {
+      execute: (operation: Operation, done: Done<Outcome>) => order.execute(node.cache, operation, done, boundary),
+    }
     const reads = ['1', '2', '3', '4'].map((value) => {
       ask(cache, setOf(scene.tag, value))
       const read = ask(cache, getOf(scene.tag))
