@@ -227,7 +227,7 @@ export interface Store {
    * Reads are reported to `onAccess` at most once per entry in each period of time, which is called
    * an epoch. This object tracks the epochs.
    */
-  readonly epochs: Pick<AccessEpochs, 'previousMs' | 'keepUpWith'>
+  readonly epochs: Pick<AccessEpochs, 'previousMs' | 'keepUpWith' | 'areShort'>
 
   /**
    * Records an access to an entry, because another member has served a read from its copy of the

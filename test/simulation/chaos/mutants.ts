@@ -359,7 +359,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'false',
       },
     ],
-    seed: 2,
+    seed: 26,
   },
   'failed-writes-logged': {
     consequence: 'a write that failed on the smaller side evicts confirmed ones',
