@@ -5,7 +5,7 @@
  * `--only` takes a comma-separated list of the names in `BENCHMARKS`. `--rounds N` sets the number
  * of rounds (3). `--report FILE` is the input of `kubernetes` and `scenarios`. `--seconds N` is the
  * length of each scene in `sockets` (8), and `--scenes REGEX` selects those of a quick run.
- * `--rows REGEX` selects the commands of a quick `sweep`.
+ * `--rows REGEX` selects the rows of a quick `sweep` or `interfaces`.
  * `--quick` runs one short round, and changes no page. Tables go to stdout, messages to stderr.
  */
 import { execFileSync } from 'node:child_process'
@@ -22,6 +22,7 @@ import { measureSmallRequests } from './gateway/small-requests.ts'
 import { measureHostile, measureSockets } from './hostile.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
 import { measureInfinispan } from './infinispan/index.ts'
+import { measureInterfaces } from './interfaces/index.ts'
 import { loadSection, scenarioSection } from './kubernetes.ts'
 import { MEMCACHED, REDIS } from './loader.ts'
 import {
@@ -98,6 +99,8 @@ const BENCHMARKS: Readonly<Record<string, (plan: Plan) => Promise<Section | null
     const rows = new RegExp(plan.quick ? options.rows : '')
     return has('redis-benchmark') && has('valkey-server') ? measureSweep(plan, rows) : null
   },
+
+  interfaces: (plan) => measureInterfaces(plan, new RegExp(plan.quick ? options.rows : '')),
 
   async infinispan(plan) {
     return has('redis-benchmark') && has('java') && has('javac') && has('mvn') ? measureInfinispan(plan) : null

@@ -33,6 +33,9 @@ const START_MS = 30_000
 const ASK_AGAIN_MS = 200
 /** The unit of times in /proc is 10 ms on every architecture. */
 const TICK_MICROS = 10_000
+/** The places of `utime` and `cutime` in /proc/<pid>/stat, counted after the program's name. */
+const OWN_TIME_FIELD = 11
+const CHILDREN_TIME_FIELD = 13
 const KIB = 1024
 const SETTLED_BYTES = 256 * KIB
 const SETTLE_LIMIT_MS = 60_000
@@ -152,9 +155,14 @@ export class ServerProcess {
  * Returns user and system time from a line of /proc/<pid>/stat. The program's name is in
  * parentheses and may contain anything.
  */
-export function cpuTicks(stat: string): number {
+export function cpuTicks(stat: string, userField: number = OWN_TIME_FIELD): number {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  return Number(fields[11]) + Number(fields[12])
+  return Number(fields[userField]) + Number(fields[userField + 1])
+}
+
+/** The CPU time of the ended children of this process, in µs, with a resolution of 10 ms. */
+export function childrenMicros(): number {
+  return cpuTicks(readFileSync('/proc/self/stat', 'utf8'), CHILDREN_TIME_FIELD) * TICK_MICROS
 }
 
 function listens(port: number): Promise<boolean> {
