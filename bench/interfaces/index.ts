@@ -15,8 +15,11 @@ import { INTERFACES, type Interface, type Request, type Row, storeAll, type Work
 const CALLERS = 6
 /** The least time of one run. A run has at least one pass over its inputs. */
 const RUN_MS = 100
-/** The time of the first run, which is not counted, because V8 optimises the code meanwhile. */
-const WARM_UP_MS = 200
+/**
+ * The time of a first run with small inputs, which is not counted, because V8 optimises the code
+ * meanwhile. Large inputs and yardsticks mostly use code that has run before.
+ */
+const WARM_UP_MS = 600
 /** The first row of an interface also warms up the code that all its rows share. */
 const FIRST_WARM_UP_MS = 3_000
 
@@ -94,9 +97,10 @@ export async function measureInterfaces({ quick, rounds }: Plan, chosen: RegExp)
     await first.redis.flushall()
     await runs.fill()
     const [sides, samples] = [['row', 'yardstick'], new Samples<number>()]
-    const warmUpMs = row === rows[0] && size === 'small' ? FIRST_WARM_UP_MS : WARM_UP_MS
+    const warmUpMs = size === 'large' ? 0 : row === rows[0] ? FIRST_WARM_UP_MS : WARM_UP_MS
     // A program is new at each start, and one pass over a file takes seconds.
-    if (!quick && work.shape !== 'file') for (const side of sides) await time(side, warmUpMs)
+    if (!quick && work.shape !== 'file')
+      for (const side of sides) await time(side, side === 'row' ? warmUpMs : warmUpMs / 3)
     for (let round = 0; round < rounds; round++)
       for (const side of inTurn(sides, round)) samples.add(size, side, await time(side, quick ? 0 : RUN_MS))
     return [
