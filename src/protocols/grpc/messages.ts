@@ -1,9 +1,10 @@
 /**
  * Messages of cache.proto as proto-loader returns them, and their translation from and to the
- * types of the cache. Invalid fields cause a `CacheError`.
+ * types of the cache. Invalid fields cause a `CacheError`. `entry-encoding.ts` has the responses
+ * with entries.
  */
 import { AckMode, Condition, MAX_STALE_MS, type Operation, type Outcome } from '../../cache/operation.ts'
-import { type Entry, ValueKind } from '../../model/entry.ts'
+import { ValueKind } from '../../model/entry.ts'
 import { CacheError } from '../../model/errors.ts'
 import { MAX_WRITER_BYTES, type Version } from '../../model/version.ts'
 import { isJson } from '../../requests/json-scanner.ts'
@@ -37,20 +38,10 @@ export interface SentVersion extends Omit<VersionMessage, 'ms'> {
   readonly ms: Long
 }
 
-export interface EntryMessage {
-  readonly key: Buffer
-  readonly value: Buffer
-  readonly kind: KindMessage
-  readonly version: VersionMessage
-  readonly expires_at_ms: number
-}
-
 export interface GetRequest {
   readonly key: Buffer
   readonly max_stale_ms?: number
 }
-
-export type GetResponse = Omit<EntryMessage, 'key'>
 
 export interface SetRequest {
   readonly key: Buffer
@@ -116,11 +107,6 @@ export interface GetLeaseRequest {
   readonly refresh_ms: number
 }
 
-export interface GetLeaseResponse {
-  readonly entry: EntryMessage | null
-  readonly token: VersionMessage | null
-}
-
 export interface DeleteLeaseRequest {
   readonly key: Buffer
   readonly token: SentVersion | null
@@ -133,10 +119,6 @@ export interface DeleteLeaseResponse {
 export interface GetManyRequest {
   readonly keys: readonly Buffer[]
   readonly max_stale_ms?: number
-}
-
-export interface GetManyResponse {
-  readonly entries: readonly EntryMessage[]
 }
 
 export interface SetManyRequest {
@@ -169,11 +151,6 @@ export interface WatchRequest {
 
 export interface WatchResponse {
   readonly changes: readonly { readonly cause: string; readonly key: Buffer }[]
-}
-
-export interface SearchResponse {
-  readonly entries: readonly EntryMessage[]
-  readonly cursor: Buffer
 }
 
 export interface FlushResponse {
@@ -257,20 +234,6 @@ export function readCondition(operation: Operation, request: SetRequest): void {
     requireVersion(operation, request.condition, request[request.condition])
 }
 
-export function versionMessage({ ms, counter, writer }: Entry | Outcome): VersionMessage {
+export function versionMessage({ ms, counter, writer }: Outcome): VersionMessage {
   return { ms, counter, writer }
-}
-
-/**
- * Converts an entry to a message. Key and value are copied, because the entry is only valid during
- * the callback that received it.
- */
-export function entryMessage(entry: Entry): EntryMessage {
-  return {
-    key: Buffer.from(entry.keyBytes()),
-    value: Buffer.from(entry.valueBytes()),
-    kind: entry.kind === ValueKind.Json ? 'KIND_JSON' : 'KIND_STRING',
-    version: versionMessage(entry),
-    expires_at_ms: entry.expiresAtMs,
-  }
 }

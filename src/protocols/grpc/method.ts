@@ -48,7 +48,7 @@ export interface Method {
   readonly keysIn?: (message: Buffer) => number
   /**
    * Serves one call, and may throw, or reject with, `CacheError`. `callback` sends the response,
-   * and is absent if the response is a stream.
+   * and is absent if the response is a stream. A response that is a `Buffer` is already encoded.
    */
   readonly run: (
     request: never,
@@ -171,7 +171,9 @@ export function serviceOf(
     const boxed = (message: Buffer): Box => [
       method.keysIn === undefined ? declared.requestDeserialize(message) : message,
     ]
-    served[name] = { ...declared, requestDeserialize: boxed }
+    const encoded = (response: object): Buffer =>
+      Buffer.isBuffer(response) ? response : declared.responseSerialize(response)
+    served[name] = { ...declared, requestDeserialize: boxed, responseSerialize: encoded }
   }
   return [served, handlers]
 }

@@ -9,18 +9,21 @@
 import type { ServerWritableStream } from '@grpc/grpc-js'
 import type { Scan } from '../../cache/cache.ts'
 import { showAsJson } from '../../collections/index.ts'
-import { NO_BYTES } from '../../lib/bytes.ts'
+import { ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import type { Entry } from '../../model/entry.ts'
 import { CacheError } from '../../model/errors.ts'
 import type { ErrorBoundary } from '../../requests/error-boundary.ts'
+import { encodeCursor, encodeEntry } from './entry-encoding.ts'
 import type { GrpcCounters } from './grpc-stats.ts'
-import { type EntryMessage, entryMessage, type SearchRequest, type SearchResponse } from './messages.ts'
+import type { SearchRequest } from './messages.ts'
 import { statusOf } from './status.ts'
 
 const MESSAGE_BYTES = 64 * 1024
+/** The first size of the buffer for the last key. */
+const KEY_BYTES = 64
 
-export type SearchCall = ServerWritableStream<unknown, SearchResponse>
+export type SearchCall = ServerWritableStream<unknown, Buffer>
 
 export interface SearchStreamOptions {
   readonly clock: Clock
@@ -38,10 +41,11 @@ export class SearchStream {
   readonly #options: SearchStreamOptions
   readonly #limit: number
   readonly #hasValues: boolean
-  #entries: EntryMessage[] = []
+  readonly #lastKey = new ByteWriter(KEY_BYTES)
+  /** The encoded entries of the next message. */
+  #entries: Buffer[] = []
   #bytes = 0
   #count = 0
-  #lastKey: Buffer = NO_BYTES
   #stall: Timer | null = null
   #deadline: Timer | null = null
   #ended = false
@@ -87,7 +91,7 @@ export class SearchStream {
     for (let next = first; !next.done; next = entries.next()) {
       const entry = next.value
       if (this.#count === this.#limit) {
-        this.#finish(this.#lastKey)
+        this.#finish(this.#lastKey.view())
         return
       }
       const refusal = this.#hasValues ? showAsJson(entry) : null
@@ -96,14 +100,15 @@ export class SearchStream {
         return
       }
       if (this.#bytes > 0 && this.#bytes + entry.bytes > MESSAGE_BYTES) {
-        this.#send(this.#lastKey, () => clock.queue.add(() => this.#sendPage(entries, isLast, next)))
+        this.#send(this.#lastKey.view(), () => clock.queue.add(() => this.#sendPage(entries, isLast, next)))
         return
       }
-      const message = entryMessage(entry)
-      this.#entries.push(message)
+      const { key, keyStart, keyEnd } = entry
+      this.#entries.push(encodeEntry(entry, key, keyStart, keyEnd))
       this.#bytes += entry.bytes
       this.#count++
-      this.#lastKey = message.key
+      this.#lastKey.reset()
+      this.#lastKey.raw(key, keyStart, keyEnd)
     }
     if (isLast) this.#finish(NO_BYTES)
     else clock.soon(() => this.#next())
@@ -116,7 +121,7 @@ export class SearchStream {
    */
   #send(cursor: Buffer, next: () => void): void {
     const { clock, counters, stallTimeoutMs } = this.#options
-    const entries = this.#entries
+    const message = Buffer.concat([...this.#entries, encodeCursor(cursor)])
     this.#entries = []
     this.#bytes = 0
     if (stallTimeoutMs > 0) {
@@ -126,7 +131,7 @@ export class SearchStream {
       })
     }
     this.#call.write(
-      { entries, cursor },
+      message,
       this.#boundary.around(() => {
         this.#stall?.cancel()
         if (!this.#ended) next()

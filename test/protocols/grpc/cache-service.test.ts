@@ -8,12 +8,7 @@ import { SILENT } from '../../../src/lib/logger.ts'
 import { ValueKind } from '../../../src/model/entry.ts'
 import { CacheError, ERRORS, type ErrorCode, publicCode } from '../../../src/model/errors.ts'
 import { GrpcServer } from '../../../src/protocols/grpc/index.ts'
-import type {
-  GetLeaseResponse,
-  GetResponse,
-  SearchResponse,
-  SetResponse,
-} from '../../../src/protocols/grpc/messages.ts'
+import type { SetResponse } from '../../../src/protocols/grpc/messages.ts'
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FAKE_MS, FAKE_WRITER } from '../../support/fake-cache.ts'
@@ -21,6 +16,7 @@ import { FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { HOUR_MS, until } from '../../support/until.ts'
 import { type Failure, GrpcClient } from './grpc-client.ts'
+import type { GetLeaseResponse, GetResponse, SearchResponse } from './responses.ts'
 import { CACHE, failuresOf, withServer } from './running.ts'
 
 const test = suite('grpc cache service')
