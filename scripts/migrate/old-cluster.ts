@@ -106,10 +106,11 @@ export class OldCluster {
     const child = this.#spawn('bin/jackdaw.js', ['export', '-a', this.#address, `--timeout=${REQUEST_MS}ms`])
     const [messages, ended] = [text(child.stderr), once(child, 'exit')]
     try {
-      for await (const entry of readEntries(child.stdout, this.#onLoss)) {
-        const expiresAtMs = await this.#expiryOf(entry)
-        yield { entries: [{ ...entry, expiresAtMs }], done: 0 }
-      }
+      for await (const entries of readEntries(child.stdout, this.#onLoss))
+        for (const entry of entries) {
+          const expiresAtMs = await this.#expiryOf(entry)
+          yield { entries: [{ ...entry, expiresAtMs }], done: 0 }
+        }
     } catch (error) {
       child.kill()
       throw this.#failure ?? new UsageError(`the old export has failed: ${(error as Error).message}\n${await messages}`)

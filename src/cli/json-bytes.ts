@@ -9,10 +9,10 @@ export function toJsonBytes(bytes: Buffer): JsonBytes {
 
 /**
  * Decodes the result of `toJsonBytes`. Returns null if `value` has another form, an incomplete
- * surrogate pair, or invalid Base64.
+ * surrogate pair, or invalid Base64. `encoding` is that with which the JSON text was decoded.
  */
-export function fromJsonBytes(value: unknown): Buffer | null {
-  if (typeof value === 'string') return value.isWellFormed() ? Buffer.from(value) : null
+export function fromJsonBytes(value: unknown, encoding: 'utf8' | 'latin1'): Buffer | null {
+  if (typeof value === 'string') return value.isWellFormed() ? Buffer.from(value, encoding) : null
   if (typeof value !== 'object' || value === null || Object.keys(value).length !== 1 || !('$base64' in value))
     return null
   const text = value.$base64

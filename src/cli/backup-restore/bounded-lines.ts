@@ -6,36 +6,38 @@ import { isUtf8 } from 'node:buffer'
 import { UsageError } from '../exit-code.ts'
 
 export interface Line {
-  readonly text: string
+  /** Valid UTF-8, without the line feed. */
+  readonly bytes: Buffer
   /** The line number, counted from 1. */
   readonly number: number
 }
 
 const LF = 0x0a
 /** Some Windows tools write a byte order mark at the start of a file. */
-const BYTE_ORDER_MARK = '\ufeff'
+const BYTE_ORDER_MARK = Buffer.from('\ufeff')
 
 /**
- * Yields the lines of a stream. Throws `UsageError` if a line exceeds `maxBytes` or is not UTF-8.
- * The last line needs no line end.
+ * Yields the lines of each chunk of a stream. The caller must read them before it asks for more.
+ * Reading throws `UsageError` at a line that exceeds `maxBytes` or is not UTF-8. The last line
+ * needs no line end.
  */
 export async function* boundedLines(
   stream: AsyncIterable<Buffer>,
   maxBytes: number,
-): AsyncGenerator<Line, void, undefined> {
+): AsyncGenerator<Iterable<Line>, void, undefined> {
   let pieces: Buffer[] = []
   let pending = 0
   let number = 0
   const finish = (): Line => {
-    const bytes = Buffer.concat(pieces)
+    const bytes = pieces.length === 1 ? (pieces[0] as Buffer) : Buffer.concat(pieces)
     pieces = []
     pending = 0
     number++
     if (!isUtf8(bytes)) throw new UsageError(`line ${number}: not UTF-8`)
-    const text = bytes.toString()
-    return { text: number === 1 && text.startsWith(BYTE_ORDER_MARK) ? text.slice(1) : text, number }
+    const hasMark = number === 1 && BYTE_ORDER_MARK.equals(bytes.subarray(0, BYTE_ORDER_MARK.length))
+    return { bytes: hasMark ? bytes.subarray(BYTE_ORDER_MARK.length) : bytes, number }
   }
-  for await (const chunk of stream) {
+  function* linesOf(chunk: Buffer): Generator<Line, void, undefined> {
     let at = 0
     while (at < chunk.length) {
       const end = chunk.indexOf(LF, at)
@@ -48,5 +50,6 @@ export async function* boundedLines(
       at = end + 1
     }
   }
-  if (pending > 0) yield finish()
+  for await (const chunk of stream) yield linesOf(chunk)
+  if (pending > 0) yield [finish()]
 }

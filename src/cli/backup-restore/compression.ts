@@ -9,6 +9,8 @@ import { UsageError } from '../exit-code.ts'
 
 const GZIP = Buffer.of(0x1f, 0x8b)
 const ZSTD = Buffer.of(0x28, 0xb5, 0x2f, 0xfd)
+/** Each decompressed chunk costs a round trip to a thread of Node.js. Its default is 16 KiB. */
+const CHUNK_BYTES = 256 * 1024
 
 /** Returns the streams that compress a file with this name: one, or none. */
 export function compressorsFor(path: string): Duplex[] {
@@ -24,8 +26,8 @@ export function compressorsFor(path: string): Duplex[] {
 export async function* decompressed(input: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
   const { first, chunks } = await peek(input, ZSTD.length)
   const startsWith = (magic: Buffer): boolean => first.subarray(0, magic.length).equals(magic)
-  if (startsWith(GZIP)) yield* through(chunks, createGunzip())
-  else if (startsWith(ZSTD)) yield* through(chunks, createZstdDecompress())
+  if (startsWith(GZIP)) yield* through(chunks, createGunzip({ chunkSize: CHUNK_BYTES }))
+  else if (startsWith(ZSTD)) yield* through(chunks, createZstdDecompress({ chunkSize: CHUNK_BYTES }))
   else yield* chunks
 }
 

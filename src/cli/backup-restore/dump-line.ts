@@ -42,6 +42,8 @@ export type DumpMark =
 
 const KINDS = ['string', 'json', 'dump'] as const
 const FIELDS = new Set(['key', 'value', 'kind', 'expiresAtMs', 'ttlMs', 'database', 'tags'])
+/** A JSON escape for a character that is not ASCII. */
+const WIDE_ESCAPE = /\\u(?!00[0-7])/
 const PIECE_BYTES = 256 * 1024
 
 /**
@@ -95,11 +97,16 @@ export function writeDumpMark(mark: DumpMark): string {
 /**
  * Parses one line of an export into an entry, or into a begin or end mark. For an invalid line,
  * returns an error message. The message never quotes the line, which may contain a cached value.
+ * `line` must be UTF-8.
  */
-export function readDumpLine(line: string): DumpEntry | DumpMark | string {
+export function readDumpLine(line: Buffer): DumpEntry | DumpMark | string {
+  // As Latin-1, the bytes of a string pass through unchanged, without being decoded and encoded
+  // again. Only an escape such as \u00fc stands for a character instead of a byte.
+  const latin1 = line.toString('latin1')
+  const encoding = WIDE_ESCAPE.test(latin1) ? 'utf8' : 'latin1'
   let parsed: unknown
   try {
-    parsed = JSON.parse(line)
+    parsed = JSON.parse(encoding === 'latin1' ? latin1 : line.toString())
   } catch {
     return 'not JSON'
   }
@@ -118,8 +125,8 @@ export function readDumpLine(line: string): DumpEntry | DumpMark | string {
   if (mark === 'begin') return { ...parsed, export: mark }
   if (mark === 'end' && isCount(entries)) return { ...parsed, export: mark, entries }
   const unknown = Object.keys(parsed).find((field) => !FIELDS.has(field))
-  if (unknown !== undefined) return `unknown field "${unknown}"`
-  const [keyBytes, valueBytes] = [fromJsonBytes(key), fromJsonBytes(value)]
+  if (unknown !== undefined) return `unknown field "${Buffer.from(unknown, encoding)}"`
+  const [keyBytes, valueBytes] = [fromJsonBytes(key, encoding), fromJsonBytes(value, encoding)]
   if (keyBytes === null) return '"key" must be a string, or {"$base64": ...}'
   if (valueBytes === null) return '"value" must be a string, or {"$base64": ...}'
   const kind = named === 'hyperloglog' ? 'string' : named
@@ -131,7 +138,7 @@ export function readDumpLine(line: string): DumpEntry | DumpMark | string {
   const entry = { key: keyBytes, value: valueBytes, kind: kind as DumpKind, expiresAtMs, database }
   if (tags === undefined) return entry
   if (kind === 'dump') return 'only strings and JSON values can have "tags"'
-  const names = Array.isArray(tags) ? tags.map(fromJsonBytes) : [null]
+  const names = Array.isArray(tags) ? tags.map((tag) => fromJsonBytes(tag, encoding)) : [null]
   if (!names.every((name) => name !== null)) return '"tags" must be an array of strings, or of {"$base64": ...}'
   return refusalOfTags(names)?.message ?? { ...entry, tags: names }
 }

@@ -16,14 +16,15 @@ const STDIN = 0
 const CHUNK_BYTES = 1024 * 1024
 
 /**
- * Yields the entries of the file at `path`, or else of stdin, and shows the progress. Throws
- * `UsageError` if the input is damaged: for a file before the first entry, even if it is stdin.
+ * Yields the entries of the file at `path`, or else of stdin, in groups, and shows the progress.
+ * Throws `UsageError` if the input is damaged: for a file before the first entry, even if it is
+ * stdin.
  */
 export async function* readSource(
   path: string | undefined,
   terminal: Terminal,
   onLoss: OnLoss,
-): AsyncGenerator<DumpEntry, void, undefined> {
+): AsyncGenerator<readonly DumpEntry[], void, undefined> {
   // Both passes use one descriptor, because a new backup can replace the file meanwhile.
   await using file = path === undefined ? null : await open(path)
   const stats = fstatSync(file?.fd ?? STDIN)
@@ -38,9 +39,9 @@ export async function* readSource(
   const progress = startProgress(terminal, stats.isFile() ? stats.size : null, 'bytes')
   let hasEntries = false
   try {
-    for await (const entry of readEntries(counted(input, progress.update), onLoss)) {
+    for await (const entries of readEntries(counted(input, progress.update), onLoss)) {
       hasEntries = true
-      yield entry
+      yield entries
     }
   } catch (error) {
     throw hasEntries ? explained(error, 'The imported entries may be incomplete or wrong') : error

@@ -1,13 +1,14 @@
 import { Readable } from 'node:stream'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { boundedLines, type Line } from '../../../src/cli/backup-restore/bounded-lines.ts'
+import { boundedLines } from '../../../src/cli/backup-restore/bounded-lines.ts'
 
 const test = suite('cli: bounded lines')
 
-async function read(chunks: readonly Buffer[], maxBytes: number = 100): Promise<Line[]> {
-  const lines: Line[] = []
-  for await (const line of boundedLines(Readable.from(chunks), maxBytes)) lines.push(line)
+async function read(chunks: readonly Buffer[], maxBytes: number = 100): Promise<object[]> {
+  const lines: object[] = []
+  for await (const some of boundedLines(Readable.from(chunks), maxBytes))
+    for (const { bytes, number } of some) lines.push({ text: bytes.toString(), number })
   return lines
 }
 

@@ -10,6 +10,8 @@ import {
 
 const test = suite('cli: dump line')
 
+const read = (line: string): ReturnType<typeof readDumpLine> => readDumpLine(Buffer.from(line))
+
 test('any entry is read as it was written', () => {
   for (const [key, value, kind, expiresAtMs, database = 0] of [
     ['k', 'v', 'string', null],
@@ -23,8 +25,17 @@ test('any entry is read as it was written', () => {
     const entry = { key: Buffer.from(key), value: Buffer.from(value), kind, expiresAtMs, database }
     const line = writeDumpLine(entry)
     assert.is(line.indexOf('\n'), line.length - 1)
-    assert.equal(readDumpLine(line), entry)
+    assert.equal(read(line), entry)
   }
+})
+
+test('a character has the same bytes with and without an escape', () => {
+  for (const text of ['ü€😀', 'ü\\u007f', 'ü\\u0080', '\\u00FCü', 'ü\\u20ac\\ud83d\\ude00', 'ü\\\\u00fc', '\\u0000ü']) {
+    const { key, value, tags } = read(`{"key":"${text}","value":"${text}","tags":["${text}"]}`) as DumpEntry
+    const bytes = Buffer.from(JSON.parse(`"${text}"`))
+    assert.equal([key, value, tags], [bytes, bytes, [bytes]], text)
+  }
+  assert.is(read('{"größe":1}'), 'unknown field "größe"')
 })
 
 test('text is readable, and entries without expiry have no time', () => {
@@ -32,7 +43,7 @@ test('text is readable, and entries without expiry have no time', () => {
     writeDumpLine({ key: Buffer.from('k'), value: Buffer.from('v'), kind: 'string', expiresAtMs: null, database: 0 }),
     '{"key":"k","value":"v"}\n',
   )
-  assert.equal(readDumpLine('{"key":"k","value":"v","expiresAtMs":null}'), {
+  assert.equal(read('{"key":"k","value":"v","expiresAtMs":null}'), {
     key: Buffer.from('k'),
     value: Buffer.from('v'),
     kind: 'string',
@@ -43,16 +54,14 @@ test('text is readable, and entries without expiry have no time', () => {
 
 test('the remaining time of the first exports counts from now, and their HyperLogLogs are strings', () => {
   const beforeMs = Date.now()
-  const { kind, expiresAtMs } = readDumpLine(
-    '{"key":"k","value":"HYLL","kind":"hyperloglog","ttlMs":5000}',
-  ) as DumpEntry
+  const { kind, expiresAtMs } = read('{"key":"k","value":"HYLL","kind":"hyperloglog","ttlMs":5000}') as DumpEntry
   assert.is(kind, 'string')
   assert.ok(expiresAtMs !== null && expiresAtMs >= beforeMs + 5000 && expiresAtMs <= Date.now() + 5000)
 })
 
 test('the first and the last line are no entries', () => {
   for (const mark of [{ export: 'begin' }, { export: 'end', entries: 0 }] as const)
-    assert.equal(readDumpLine(writeDumpMark(mark)), mark)
+    assert.equal(read(writeDumpMark(mark)), mark)
 })
 
 test('the error for a malformed line does not contain the line', () => {
@@ -75,7 +84,7 @@ test('the error for a malformed line does not contain the line', () => {
     ['{"key":"k","value":"secret","kind":"number"}', '"kind" must be'],
     ['{"key":"k","value":"secret","ttl":5}', 'unknown field "ttl"'],
   ] as const) {
-    const answer = readDumpLine(line)
+    const answer = read(line)
     assert.type(answer, 'string', line)
     assert.match(answer as string, complaint)
     assert.not.match(answer as string, 'secret')

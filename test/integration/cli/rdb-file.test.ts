@@ -52,7 +52,7 @@ async function* chunksOf(bytes: Buffer, size: number): AsyncGenerator<Buffer> {
 async function read(bytes: Buffer, { size = 65_536 } = {}): Promise<DumpEntry[] | string> {
   const entries: DumpEntry[] = []
   try {
-    for await (const entry of readEntries(chunksOf(bytes, size), () => {})) entries.push(entry)
+    for await (const some of readEntries(chunksOf(bytes, size), () => {})) entries.push(...some)
   } catch (error) {
     assert.instance(error, UsageError)
     return (error as Error).message
