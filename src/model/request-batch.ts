@@ -18,6 +18,10 @@ export const MAX_BATCH_CAPACITY = 4096
 /** The value of `valueStart` that marks a request as a read, which has no value. */
 export const NO_VALUE = -1
 
+export interface OwnSlots {
+  isPrimary(slot: number): boolean
+}
+
 export class RequestBatch {
   buffer: Buffer = NO_BYTES
   count = 0

@@ -31,7 +31,7 @@ import type { EntryHandle } from '../model/entry-handle.ts'
 import { type InvalidationRule, MIN_RULE_MS, RULE_MS } from '../model/invalidation-rule.ts'
 import { KeySampler } from '../model/key-sampler.ts'
 import type { MissProjection } from '../model/miss-projection.ts'
-import type { RequestBatch } from '../model/request-batch.ts'
+import type { OwnSlots, RequestBatch } from '../model/request-batch.ts'
 import { SLOT_ENTRIES_PER_TURN, slotOf } from '../model/slot.ts'
 import type { SlotSet } from '../model/slot-set.ts'
 import type { StoreLog } from '../model/store-log.ts'
@@ -293,8 +293,8 @@ export class SlabStore implements Store {
     return true
   }
 
-  lookUpBatch(batch: RequestBatch): void {
-    this.#finder.find(batch)
+  lookUpBatch(batch: RequestBatch, only: OwnSlots | null = null): void {
+    this.#finder.find(batch, only)
     this.#newest.prefetch(batch)
     batch.revision = this.#revision
   }

@@ -25,7 +25,7 @@ import type { EntryHandle } from '../model/entry-handle.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import type { KeySampler } from '../model/key-sampler.ts'
 import type { MissProjection } from '../model/miss-projection.ts'
-import type { RequestBatch } from '../model/request-batch.ts'
+import type { OwnSlots, RequestBatch } from '../model/request-batch.ts'
 import type { SlotSet } from '../model/slot-set.ts'
 import type { StoreLog } from '../model/store-log.ts'
 import type { TagRule } from '../model/tags.ts'
@@ -254,8 +254,11 @@ export interface Store {
    */
   peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
 
-  /** Looks up the keys of a batch together, which is faster than one by one. O(keys). */
-  lookUpBatch(batch: RequestBatch): void
+  /**
+   * Looks up the keys of a batch together, which is faster than one by one. With `only`, a key of
+   * another primary gets just its slot, and must not be read. O(keys).
+   */
+  lookUpBatch(batch: RequestBatch, only?: OwnSlots | null): void
 
   /** Like `get`, for request `i` of a batch after `lookUpBatch`. O(1). */
   getAt(batch: RequestBatch, i: number, nowMs: number, into: Entry): boolean

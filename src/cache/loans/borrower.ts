@@ -32,6 +32,7 @@ class Account {
   leasedUntilMs = Number.NEGATIVE_INFINITY
   /** The number of the recalls in the last response. */
   confirmed = 0
+  calledMs = Number.NEGATIVE_INFINITY
   /** Infinite while a call is unanswered. */
   nextCallMs = Number.NEGATIVE_INFINITY
   /** What the next call has to say. */
@@ -106,8 +107,10 @@ export class Borrower {
     const account = this.#accounts.get(name)
     if (account === undefined) return
     account.balance.forwarded(requests)
-    const isDue = account.needsLease || account.givesBack || account.wanted.size > 0
-    if (isDue && this.#context.clock.cachedNow() >= account.nextCallMs) this.#call(name, account)
+    const nowMs = this.#context.clock.cachedNow()
+    const enough = nowMs - account.calledMs < BORROW_INTERVAL_MS ? MAX_ASKED_KEYS / 2 : 1
+    const isDue = account.needsLease || account.givesBack || account.wanted.size >= enough
+    if (isDue && nowMs >= account.nextCallMs) this.#call(name, account)
   }
 
   /**
@@ -157,7 +160,7 @@ export class Borrower {
   }
 
   #call(name: string, account: Account): void {
-    const { calls, clock } = this.#context
+    const { calls, clock, forwardTimeoutMs } = this.#context
     const { confirmed, givesBack, reads, wanted } = account
     const hashes = [...wanted.keys()]
     const request = new ByteWriter().text(this.#context.name()).u48(confirmed)
@@ -170,9 +173,10 @@ export class Borrower {
     account.needsLease = account.givesBack = false
     account.nextCallMs = Number.POSITIVE_INFINITY
     const sentMs = clock.cachedNow()
-    calls.call(name, CallKind.BORROW, request.view(), REFUSED_MS, (_failure, body) => {
+    account.calledMs = sentMs
+    calls.call(name, CallKind.BORROW, request.view(), forwardTimeoutMs, (_failure, body) => {
       const isRefused = body === null || body.length === 0
-      account.nextCallMs = sentMs + (isRefused ? REFUSED_MS : BORROW_INTERVAL_MS)
+      account.nextCallMs = isRefused ? sentMs + REFUSED_MS : sentMs
       if (!isRefused) this.#answered(account, hashes, new ByteReader(body), sentMs)
       account.asked.clear()
     })
@@ -183,6 +187,9 @@ export class Borrower {
     const recalls = readRecalls(response)
     this.#end(account, recalls)
     account.confirmed = recalls.number
+    account.needsLease = false
+    // Nothing is lent until a recall of everything is confirmed, so that must not wait.
+    if (recalls.hashes === null) account.calledMs = Number.NEGATIVE_INFINITY
     if (sentMs > this.#interruptedMs) account.leasedUntilMs = sentMs + READ_LEASE_MS
     const [sinceMs, epochMs] = [clock.now(), store.epochs.previousMs]
     for (const hash of hashes) {

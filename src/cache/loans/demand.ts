@@ -37,8 +37,6 @@ const TRIAL_SHARE = 1 / 100
 /** Borrowing resumes with this balance. The upper limit makes it end soon when writes begin. */
 const START_BALANCE = 32
 const MAX_BALANCE = 128
-/** A hit saves at least this share of a round trip, however large the batches are. */
-const MIN_HIT_GAIN = 1 / 32
 const BATCH_WEIGHT = 1 / 16
 
 /**
@@ -48,17 +46,18 @@ const BATCH_WEIGHT = 1 / 16
 export class Balance {
   isPositive = true
   #roundTrips = START_BALANCE
-  #hitGain = 1
+  /** A moving average of the requests in a batch. */
+  #batchSize = 1
 
-  /** Notes a forwarded batch. The larger batches are, the less a hit saves. */
+  /** Notes a forwarded batch. A hit saves its share of one. */
   forwarded(requests: number): void {
-    this.#hitGain += (Math.max(MIN_HIT_GAIN, 1 / requests) - this.#hitGain) * BATCH_WEIGHT
+    this.#batchSize += (requests - this.#batchSize) * BATCH_WEIGHT
     this.#add(TRIAL_SHARE)
     this.isPositive ||= this.#roundTrips >= START_BALANCE
   }
 
   hit(): void {
-    this.#add(this.#hitGain)
+    this.#add(1 / this.#batchSize)
   }
 
   recalled(keys: number): void {

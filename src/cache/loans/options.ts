@@ -27,8 +27,9 @@ export const MAKE_ROOM_MS = 10_000
 export const MAX_ASKED_KEYS = 128
 export const MAX_GRANTED_BYTES = 256 * 1024
 export const MAX_REPORTED_BYTES = 32 * 1024
-/** The least time between two calls of a borrower to one lender, and after a refusal. */
-export const BORROW_INTERVAL_MS = 5
+/** Wanted keys collect for this long after a call, unless they fill half of the next one. */
+export const BORROW_INTERVAL_MS = 100
+/** The pause after a call that was refused, or has failed. */
 export const REFUSED_MS = 1000
 
 /** Borrowed values take at most this share of the memory limit, and marks a quarter as much. */

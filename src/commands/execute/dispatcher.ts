@@ -352,11 +352,19 @@ export class Dispatcher {
    */
   #startBatch(batch: CommandBatch, i: number): number {
     const pipeline = this.#pipeline
-    for (; i < batch.count; i++) {
+    while (i < batch.count) {
       if (!pipeline.beginAt(batch, i)) return i
-      if (pipeline.idle || pipeline.lastBytes >= LONG_BYTES) return i + 1
+      i++
+      if (pipeline.idle || pipeline.lastBytes >= LONG_BYTES) return i
+      i += pipeline.readAt(batch, i)
+      if (pipeline.lastBytes >= LONG_BYTES) return i
     }
     return i
+  }
+
+  /** See `Pipeline.awaitsBatchedRead`. */
+  get awaitsBatchedRead(): boolean {
+    return this.#pipeline.awaitsBatchedRead
   }
 
   multi(): void {

@@ -17,6 +17,7 @@ import type { TrackedRead } from '../session/tracked-client.ts'
 import type { ResolvedCommand } from '../table/command-table.ts'
 import { Rank } from '../table/rank.ts'
 import { BufferedReply } from './buffered-reply.ts'
+import type { ReadsBehind } from './reads-behind.ts'
 import type { Lane, OrderedCommand } from './request-order.ts'
 
 /** Empty arguments, passed to commands whose reply does not depend on their arguments. */
@@ -71,6 +72,8 @@ export class InFlightRequest implements OrderedCommand {
   /** Buffers the reply of this request until the client's earlier commands have been answered. */
   readonly held: BufferedReply
   isHeld = false
+  /** Set if the request stands for several GETs, which have been executed. */
+  reads: ReadsBehind | null = null
   next: InFlightRequest | null = null
   /** The number of messages that the command has yet to send. `null` if it publishes none. */
   unsentMessages: number | null = null

@@ -30,6 +30,7 @@ import { errorText, writeCacheError } from '../table/outcome-reply.ts'
 import type { CommandBatch } from './command-batch.ts'
 import type { CommandStats } from './command-stats.ts'
 import { type InFlightRequest, type InFlightRequestPool, NO_ARGUMENTS, type RequestOwner } from './in-flight-request.ts'
+import { READS_SLAB_BYTES, ReadsBehind } from './reads-behind.ts'
 import type { RequestOrder } from './request-order.ts'
 
 /**
@@ -132,6 +133,12 @@ export class Pipeline implements RequestOwner {
     return this.#head
   }
 
+  /** Whether the next reply is that of a read in a batch, which takes one round trip. */
+  get awaitsBatchedRead(): boolean {
+    const head = this.#head
+    return head?.command?.action.kind === 'one' && !head.command.writes && head.operation.isBatched
+  }
+
   /** Whether a command that overlaps with earlier ones may begin now. */
   get isOpen(): boolean {
     if (this.#head === null) return true
@@ -174,7 +181,7 @@ export class Pipeline implements RequestOwner {
    * Otherwise 0.
    */
   get lastBytes(): number {
-    return this.#tail?.isHeld === true ? this.#tail.held.bytes : 0
+    return this.#tail?.isHeld === true ? this.#tail.held.bytes : (this.#tail?.reads?.replies.bytes ?? 0)
   }
 
   /** Drops the references to the input of the last command, so that its buffer can be freed. */
@@ -334,6 +341,19 @@ export class Pipeline implements RequestOwner {
     return this.#start(batch.commandOf(i), NO_ARGUMENTS)
   }
 
+  /** Executes the plain GETs from index `i` on that need no hop, and returns their number. */
+  readAt(batch: CommandBatch, i: number): number {
+    if (this.idle || !this.isOpen || this.#order.chain.last !== null || !this.#ticket.admits(1)) return 0
+    const reads = ReadsBehind.execute(batch, i, this.#session)
+    if (reads === null) return 0
+    const request = this.open(true, false, 1)
+    request.reads = reads
+    request.bytes = Math.max(READS_SLAB_BYTES, reads.replies.bytes)
+    this.#commandStats.countMany(batch.commandOf(i).id, reads.count)
+    this.settle(request, false)
+    return reads.count
+  }
+
   /** Executes the operation of `request`, which the command has filled in from its arguments. */
   execute(request: InFlightRequest, command: ResolvedCommand, args: Arguments): void {
     const { operation } = request
@@ -486,6 +506,8 @@ export class Pipeline implements RequestOwner {
    */
   #reply(request: InFlightRequest): void {
     if (request.isHeld) request.held.moveTo(this.#closed ? this.#context.nowhere : this.#output.reply())
+    request.reads?.finish(this.#closed ? this.#context.nowhere : this.#output.reply())
+    request.reads = null
     request.isHeld = false
     if (!this.#closed) this.#output.replied(request.room)
     this.#rooms.push(request.room)

@@ -272,6 +272,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   send(write: (reply: ReplyWriter) => void): void {
     if (this.ended) return
+    this.#context.writers.endWait(this)
     // Handle an exception here, so that it closes only this connection. The caller is the cache or
     // another client's command, which must not fail because of it.
     try {
@@ -302,8 +303,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     // the event-loop turn anyway.
     const hasInput = this.#commandWaiting || this.inputBytes > 0 || this.#inputEnded
     const isQueued = this.#writer !== null && this.#writer.length <= SLAB_BYTES && this.#heldMessages.length === 0
-    if (isQueued && !hasInput && this.#state === 'open' && this.#dispatcher.idle) this.#isAnswered = true
-    else this.#schedule()
+    if (isQueued && !hasInput && this.#state === 'open' && this.#dispatcher.idle) {
+      this.#isAnswered = true
+      this.#context.writers.endWait(this)
+    } else this.#schedule()
   }
 
   onAdmission(): void {
@@ -480,7 +483,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     if (writer === null || this.#working) return
     this.#writer = null
     writer.flush()
-    this.#context.writers.giveBack(writer)
+    this.#context.writers.giveBack(writer, this)
     if (this.#dispatcher.idle) this.session.hasWritten = false
     if (!this.#isAnswered) return
     this.#isAnswered = false
@@ -632,6 +635,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     if (this.#working || this.#state === 'closed') return
     this.#working = true
     this.#isAnswered = false
+    // Replies wait only for reads that were sent with them. Further input ends the wait.
+    const mayWait = this.#writer === null ? this.#dispatcher.idle : !byClient && this.#context.writers.isWaiting(this)
     const { commandStats } = this.#context
     const measured = commandStats.begin()
     if (byClient) this.session.lastActiveMs = commandStats.startedMs
@@ -644,7 +649,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     if (measured) commandStats.end()
     this.#closeIfDone()
     this.#working = false
-    this.#flush()
+    this.#flush(mayWait && this.#dispatcher.awaitsBatchedRead && !this.session.hasWritten && this.inputBytes === 0)
     this.#flow.updateReading()
     this.#reportMemory()
   }
@@ -775,11 +780,12 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   /**
    * Schedules the buffered replies to be sent at the end of the event-loop turn. An empty or
    * oversized reply buffer is flushed and returned to its pool at once, so that the next reply can
-   * reuse it.
+   * reuse it. With `awaitsNext`, the replies wait for that of a forwarded read.
    */
-  #flush(): void {
+  #flush(awaitsNext: boolean): void {
     const bytes = this.#writer?.length ?? 0
     if (this.ended || bytes === 0 || bytes > SLAB_BYTES) this.sendReplies()
+    else if (awaitsNext) this.#context.writers.sendWithNext(this)
     else this.#context.writers.sendLater(this)
     if (this.#state === 'ended' && this.#dispatcher.idle && !this.#socket.writableEnded)
       this.#held.after(() => this.#socket.end())

@@ -11,6 +11,7 @@
  * full collection every few hundred allocations.
  */
 
+import { MAX_HELD_MS } from '../../cache/options.ts'
 import { NOWHERE } from '../../commands/execute/buffered-reply.ts'
 import { type Protocol, type ReplySink, ReplyWriter } from '../../commands/reply-writer.ts'
 import { type Clock, coalesced } from '../../lib/clock.ts'
@@ -40,14 +41,19 @@ export class ReplyBufferPool {
   readonly #queue: (BufferUser | null)[] = []
   #sent = 0
   #queued = 0
+  /** The connections whose replies wait for the next one. */
+  readonly #waiting = new Set<BufferUser>()
   readonly #sendSoon: () => void
+  readonly #sendWaitingLater: () => void
 
   constructor(clock: Clock) {
+    this.#sendWaitingLater = coalesced(clock, MAX_HELD_MS, () => this.#sendWaiting())
     this.#sendSoon = coalesced(clock, 'soon', () => this.#sendAll())
   }
 
   borrow(sink: ReplySink, protocol: Protocol): ReplyWriter {
     if (this.#idle.length === 0 && this.#slabs >= MAX_SLABS) this.#sendAll()
+    if (this.#idle.length === 0 && this.#slabs >= MAX_SLABS) this.#sendWaiting()
     if (this.#idle.length === 0) this.#slabs++
     const writer = this.#idle.pop() ?? new ReplyWriter(sink, SLAB_BYTES)
     writer.attach(sink, protocol)
@@ -63,8 +69,34 @@ export class ReplyBufferPool {
     this.#sendSoon()
   }
 
+  /**
+   * Lets the first replies to a pipeline wait for the next one, which saves a write and a wake-up
+   * of the client. They are sent after `MAX_HELD_MS` at the latest, or if buffers run out.
+   */
+  sendWithNext(user: BufferUser): void {
+    this.#waiting.add(user)
+    this.#sendWaitingLater()
+  }
+
+  isWaiting(user: BufferUser): boolean {
+    return this.#waiting.size > 0 && this.#waiting.has(user)
+  }
+
+  /** Ends the wait of `sendWithNext`, if there is one. */
+  endWait(user: BufferUser): void {
+    if (this.#waiting.size > 0 && this.#waiting.delete(user)) this.sendLater(user)
+  }
+
+  #sendWaiting(): void {
+    for (const user of this.#waiting) {
+      this.#waiting.delete(user)
+      user.sendReplies()
+    }
+  }
+
   /** Puts a writer back into the pool. Its buffer must be empty. */
-  giveBack(writer: ReplyWriter): void {
+  giveBack(writer: ReplyWriter, user: BufferUser): void {
+    if (this.#waiting.size > 0) this.#waiting.delete(user)
     writer.attach(NOWHERE, 2)
     if (this.#slabs > MAX_SLABS) this.#slabs--
     else this.#idle.push(writer)

@@ -10,7 +10,7 @@
  * The prefetching reads are in loops of their own, because they are slower in one loop with the
  * branching code.
  */
-import { MAX_BATCH_CAPACITY, NO_VALUE, type RequestBatch } from '../../model/request-batch.ts'
+import { MAX_BATCH_CAPACITY, NO_VALUE, type OwnSlots, type RequestBatch } from '../../model/request-batch.ts'
 import { slotOf } from '../../model/slot.ts'
 import type { Indexes } from './indexes.ts'
 import { PAIRS, seek } from './slot-tables.ts'
@@ -18,13 +18,12 @@ import { PAIRS, seek } from './slot-tables.ts'
 /** The number of 32-bit words in a CPU cache line. */
 const LINE_WORDS = 16
 
+/** How a key is found: one by one, in the only bucket of its slot as most are, or not at all. */
+const Way = { Search: 0, OneBucket: 1, Skip: 2 } as const
+
 export class BatchLookup {
   readonly #indexes: Indexes
-  /**
-   * For each request, 1 if the hash table of its slot has a single bucket, as most have. The other
-   * requests are looked up one by one.
-   */
-  readonly #oneBucket = new Uint8Array(MAX_BATCH_CAPACITY)
+  readonly #ways = new Uint8Array(MAX_BATCH_CAPACITY)
   /** Accumulates the prefetched words, so that the compiler does not remove the reads. */
   #sum = 0
 
@@ -36,20 +35,22 @@ export class BatchLookup {
    * Looks up all keys of a batch, and sets the slot, the hash and the entry address of each
    * request. The address is 0 for a missing key.
    */
-  find(batch: RequestBatch): void {
-    this.#hash(batch)
+  find(batch: RequestBatch, only: OwnSlots | null): void {
+    this.#hash(batch, only)
     this.#touchBuckets(batch)
     this.#seekPairs(batch)
     this.#touchRecords(batch)
     this.#confirm(batch)
   }
 
-  #hash({ buffer, count, keyStart, keyEnd, slot, hash }: RequestBatch): void {
+  #hash({ buffer, count, keyStart, keyEnd, slot, hash }: RequestBatch, only: OwnSlots | null): void {
     for (let i = 0; i < count; i++) {
       const start = keyStart[i] as number
       const end = keyEnd[i] as number
       slot[i] = slotOf(buffer, start, end)
-      hash[i] = this.#indexes.hashOf(buffer, start, end)
+      const isSkipped = only !== null && !only.isPrimary(slot[i] as number)
+      this.#ways[i] = isSkipped ? Way.Skip : Way.Search
+      if (!isSkipped) hash[i] = this.#indexes.hashOf(buffer, start, end)
     }
   }
 
@@ -59,10 +60,11 @@ export class BatchLookup {
     const { slots } = tables
     let sum = 0
     for (let i = 0; i < count; i++) {
+      if (this.#ways[i] === Way.Skip) continue
       const root = 2 * (slot[i] as number)
       const bucket = slots[root] as number
       const entries = slots[root + 1] as number
-      this.#oneBucket[i] = bucket === 0 ? 0 : 1
+      if (bucket !== 0) this.#ways[i] = Way.OneBucket
       if (valueStart[i] !== NO_VALUE) sum ^= digests.prefetch(slot[i] as number)
       if (bucket === 0) continue
       const expected = ((bucket & mask) << 1) + PAIRS + 2 * Math.floor(((hash[i] as number) / 2 ** 32) * entries)
@@ -81,7 +83,7 @@ export class BatchLookup {
     const { slots } = tables
     for (let i = 0; i < count; i++) {
       address[i] = 0
-      if (this.#oneBucket[i] === 0) continue
+      if (this.#ways[i] !== Way.OneBucket) continue
       const root = 2 * (slot[i] as number)
       const bucket = slots[root] as number
       const entries = slots[root + 1] as number
@@ -123,7 +125,7 @@ export class BatchLookup {
       const start = keyStart[i] as number
       const end = keyEnd[i] as number
       if (found !== 0 && records.hasKey(found, buffer, start, end)) continue
-      if (found === 0 && this.#oneBucket[i] === 1) continue
+      if (found === 0 && this.#ways[i] !== Way.Search) continue
       address[i] = tables.find(slot[i] as number, hash[i] as number, buffer, start, end)
     }
   }

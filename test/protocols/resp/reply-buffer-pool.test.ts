@@ -27,7 +27,7 @@ class Client implements BufferUser, ReplySink {
   sendReplies(): void {
     if (this.writer === null || this.isWriting) return
     this.writer.flush()
-    this.#pool.giveBack(this.writer)
+    this.#pool.giveBack(this.writer, this)
     this.writer = null
   }
 

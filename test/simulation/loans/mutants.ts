@@ -120,6 +120,12 @@ export const LOAN_MUTANTS: Readonly<Record<string, Mutant>> = {
     'its pipeline',
     without(BORROWER, ' || operation.isBatched'),
   ),
+  'fast-read-overtakes-write': {
+    consequence: 'a pipeline misses its own write',
+    rewrites: [without('commands/execute/reads-behind.ts', 'order.delays(slotOf(buffer, start, end))', 'false')],
+    file: 'loans/pipelines.test.ts',
+    test: 'random pipelines',
+  },
   'transfer-with-loans': changes(
     'the new primary writes a key that the old one has lent',
     'slots move',

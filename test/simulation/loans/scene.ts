@@ -24,11 +24,11 @@ export class LoanScene extends Scene {
     ;[this.primary, this.borrower, this.third] = [primary, borrower, third]
     this.tag = tagWhere((tag) => partOf(primary, tag) === 'primary' && partOf(third, tag) === 'replica')
     this.far = tagWhere((tag) => partOf(third, tag) === 'primary')
-    for (const member of this.members) commandsOf(member)
   }
 
   /** Sends the commands, and calls `then` in the instant of the last reply. */
   begin(via: Instance, commands: readonly Command[], then: () => void = () => {}): string[] {
+    for (const member of this.members) commandsOf(member)
     const connection = new SimulatedConnection(commandsOf(via))
     connection.onReply = () => connection.replies.length === commands.length && then()
     connection.send(commands)
