@@ -56,6 +56,8 @@ interface Waiter {
   readonly keys: number
   readonly bytes: number
   readonly sinceMs: number
+  /** When the limit last looked whether the client has left. */
+  lookedMs: number
   /** `null` if the request cannot be refused. */
   readonly requester: RefusableClient | null
   readonly untilMs: number
@@ -141,7 +143,7 @@ export class SizeClass {
     const untilMs = requester === null ? Number.POSITIVE_INFINITY : sinceMs + maxWaitMs(requester, keys)
     // One large body can exceed all reserves, so the first request of a class may always wait.
     const isFull = this.#waiting.size > 0 && limit.isWaitingFull(this.#memoryShare)
-    this.#waiting.set(ticket, { keys, bytes, sinceMs, requester, untilMs, end })
+    this.#waiting.set(ticket, { keys, bytes, sinceMs, lookedMs: sinceMs, requester, untilMs, end })
     limit.queued(bytes)
     ticket.queued(this)
     if (isFull || untilMs < sinceMs) this.refuse(ticket)

@@ -69,6 +69,11 @@ const MAX_REQUEST_SHARE = 3 / 4
 const OVERLOAD = { waitMs: 1000, holdMs: 5000 } as const
 /** How often the limit looks for requests that have waited too long. */
 const CHECK_MS = 50
+/**
+ * About this many clients are asked in each check whether they have left, which takes a system
+ * call. Every request is asked when it is admitted, so this only frees memory earlier.
+ */
+const LOOKS_PER_CHECK = 25
 
 export interface WorkLimits {
   /** The memory for the keys in progress, without the reserves of the smaller classes. */
@@ -179,10 +184,13 @@ export class WorkLimit {
   /** Refuses the requests that have waited too long, or whose client has left. */
   #check(): void {
     const nowMs = this.clock.now()
+    const lookEveryMs = Math.floor(this.#length / LOOKS_PER_CHECK) * CHECK_MS
     for (const sizeClass of this.classes)
       for (const [ticket, waiter] of sizeClass.waiting) {
         if (nowMs - waiter.sinceMs >= OVERLOAD.waitMs) this.noteOverload()
-        if (isAbandoned(waiter, nowMs - waiter.sinceMs)) sizeClass.remove(ticket)?.end(ABANDONED)
+        const looks = nowMs - waiter.lookedMs >= lookEveryMs
+        if (looks) waiter.lookedMs = nowMs
+        if (looks && isAbandoned(waiter, nowMs - waiter.sinceMs)) sizeClass.remove(ticket)?.end(ABANDONED)
         else if (nowMs >= waiter.untilMs) sizeClass.refuse(ticket)
       }
     if (this.#length > 0) this.checkLater()

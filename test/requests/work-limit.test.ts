@@ -370,4 +370,16 @@ test('a wait of a second is an overload, which is logged once and ends 5 s after
   assert.not.ok(limit.isOverloaded)
 })
 
+test('however many requests wait, few clients are asked whether they have left, and each in time', () => {
+  const { clock, ask, fill } = scene()
+  const asked = new Map<number, number>()
+  fill()
+  for (let i = 0; i < 500; i++) {
+    const hasGivenUp = (): boolean => asked.set(i, (asked.get(i) ?? 0) + 1).size === 0
+    ask(`${i}`, 300, { ...HTTP, requestBytes: 0, hasGivenUp })
+  }
+  clock.advance(1900)
+  assert.equal([asked.size, new Set(asked.values())], [500, new Set([1])])
+})
+
 test.run()

@@ -422,7 +422,9 @@ export class HttpConnection implements FlowConnection, ResponseSink, RefusableCl
   #serve(): void {
     const parser = this.#parser
     for (let pieces = 0; this.#wantsInput && this.#inputBytes > 0; pieces++) {
-      if (pieces > 0 && this.#flow.slice.overNow()) {
+      // A body that came with its head is taken now. To yield, it would have to be copied anyway.
+      const isBodyOfHead = pieces === 1 && this.#state === 'body' && this.#input.length > 0
+      if (pieces > 0 && !isBodyOfHead && this.#flow.slice.overNow()) {
         this.#flow.yield()
         return
       }
