@@ -1,6 +1,6 @@
 /**
  * Tags: names that a client gives to a value when it writes it, and by which it can invalidate the
- * value (docs/decisions/storage.md#36-tags). Entries and operations encode their tags like this:
+ * value (docs/decisions/storage.md#tags). Entries and operations encode their tags like this:
  *
  *     stamp | 1 to 64 x (u8 length | name)
  *

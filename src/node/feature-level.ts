@@ -1,7 +1,7 @@
 /**
  * The feature level is a cluster-wide version number that determines which record types, key
  * layouts and placement rules the members use. The levels are listed at `FEATURE_LEVEL`, the
- * reasons in docs/decisions/cluster.md#25-feature-level.
+ * reasons in docs/decisions/cluster.md#feature-level.
  *
  * Each member gossips the level that it uses and the highest one that it supports. It raises its
  * level in three cases, and never lowers it:

@@ -9,7 +9,7 @@
  *
  * Hashed points give the members uneven shares of the slots. So the member with the most slots
  * repeatedly loses its last point, until no member exceeds `MAX_SHARE`. When a member joins or
- * leaves, few slots move between the other members. docs/decisions/cluster.md#26-contiguous-slots
+ * leaves, few slots move between the other members. docs/decisions/cluster.md#contiguous-slots
  * has the reason for ranges.
  */
 import HashRing from 'hashring'

@@ -50,7 +50,7 @@ export const upgradedValues: Scenario = {
 }
 
 /**
- * The guarantees of docs/decisions/cluster.md#25-feature-level, from this build to the same build
+ * The guarantees of docs/decisions/cluster.md#feature-level, from this build to the same build
  * with the next feature level.
  */
 export const upgradedVersion: Scenario = {

@@ -3,7 +3,7 @@
  *
  * llhttp is the `HTTPParser` of Node, which is not a documented interface. Only this file uses it,
  * and parser.test.ts fails if a new version of Node changes it
- * (docs/decisions/code.md#41-http-on-sockets).
+ * (docs/decisions/code.md#http-on-sockets).
  *
  * llhttp parses all input that it gets, and a pipeline can have thousands of requests. So the input
  * is passed to llhttp in pieces that end where a request may end: after a body of known length, or

@@ -1,6 +1,6 @@
 /**
  * The contract with the `HTTPParser` of Node, which is not a documented interface. If these tests
- * fail after an update of Node, read docs/decisions/code.md#41-http-on-sockets.
+ * fail after an update of Node, read docs/decisions/code.md#http-on-sockets.
  */
 import { METHODS } from 'node:http'
 import { suite } from 'uvu'
