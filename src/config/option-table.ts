@@ -405,7 +405,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: DNS_NAME,
     fallback: null,
     fallbackText: 'none',
-    doc: 'The secret that is mounted as `passwordFile`, for `lockOutCheckFile`.',
+    doc: 'Name of the secret that is mounted as `passwordFile`. Used by `lockOutCheckFile`.',
   },
   kubernetesNode: { type: DNS_NAME, fallback: null, fallbackText: 'none', doc: "This pod's node, for `openNodes`." },
   podUid: {
@@ -437,16 +437,16 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: DATABASE_LIST,
     fallback: 'none',
     doc:
-      'Redis databases whose keys stay together on one primary and its replicas. Scripts may use keys there that they do not declare, and every ' +
-      'script, transaction and command is atomic. All members need the same value, so changing it requires stopping all members and emptying their data directories.',
+      'Redis databases whose keys stay together on one primary and its replicas. Scripts and transactions need no locks there. ' +
+      'All members need the same value, so changing it requires stopping all members and emptying their data directories.',
   },
   partition: {
     type: { kind: 'choice', values: ['serve', 'refuse'] },
     fallback: ({ evictionPolicy }) => (evictionPolicy === 'noeviction' ? 'refuse' : 'serve'),
     fallbackText: 'refuse if `evictionPolicy` is noeviction at the start, else serve',
     doc:
-      'Accept (`serve`) or reject (`refuse`) writes while this member cannot reach a majority of the expected members. With `serve`, one side wins later, and ' +
-      'the keys that the others wrote are evicted if the policy allows it. With `refuse` on all members, only the majority accepts writes, and a slot waits for an absent member that may have its latest writes.',
+      'Accept (`serve`) or reject (`refuse`) reads and writes while this member cannot reach a majority of the expected members. With `serve`, one side wins later, and ' +
+      'the keys that the others wrote are evicted if the policy allows it. With `refuse` on all members, only the majority serves, and a slot waits for an absent member that may have its latest writes.',
   },
   startWaitMs: {
     type: { kind: 'integer', unit: 'ms', min: 1000, max: 3_600_000 },
@@ -583,7 +583,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallback: 0,
     doc:
       'Maximum staleness of a read, in all protocols. A replica that is fresh enough answers, so fewer reads are forwarded. A connection still ' +
-      'reads its own writes, and a request can override the limit. With 0, the primary answers every read.',
+      'reads its own writes, and a request can override the limit. With 0, every read is current.',
     higher: 'replicas keep serving reads while their stream stalls; the data may be this old',
     lower: 'fresher data; below about 100 ms, most reads are forwarded to the primary',
   },
@@ -676,7 +676,7 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: FILE,
     fallback: null,
     fallbackText: 'none',
-    doc: 'If set, a pod exits if its rolling update introduces `kubernetesPasswordSecret`. Otherwise it creates this file, and a restart skips the check.',
+    doc: 'Makes a pod exit if the earlier pods do not mount `kubernetesPasswordSecret`, because the update would lock out their clients. This file records a passed check, so that a restart skips it.',
   },
   allowedHosts: {
     type: {

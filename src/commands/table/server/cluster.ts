@@ -176,7 +176,7 @@ export const CLUSTER_COMMANDS: readonly CommandRow[] = [
     categories: ['connection'],
   },
   {
-    ...row('READWRITE', 1, FAST, 'Sends the reads of this connection to the primary.', '', '3.0.0', (call) => {
+    ...row('READWRITE', 1, FAST, 'Makes all reads of this connection current.', '', '3.0.0', (call) => {
       call.session.maxStaleMs = 0
       ok(call)
     }),
