@@ -63,6 +63,18 @@ function shellExample(file: string): string {
   return `${explanation}\n${commands}\n\`\`\`text\n${output}\`\`\`\n`.trimStart()
 }
 
+/** Phrases that `--help` repeats for many options. The page says them once, above the table. */
+const SAID_ONCE = [
+  /, in bytes or with a unit .*/,
+  / 0 uses any free port\./,
+  /(?<=^a path) of 1 to 4096 characters/,
+  /(?<=^a Kubernetes name) of 1 to 253 .*/,
+]
+
+function shortened(text: string): string {
+  return SAID_ONCE.reduce((rest, phrase) => rest.replace(phrase, ''), text)
+}
+
 function options(): string {
   const rows = OPTION_NAMES.map((name) => {
     const row: AnyOptionRow = OPTION_TABLE[name]
@@ -72,9 +84,9 @@ function options(): string {
     ]
     return [
       `${code(flagOf(name))}<br>${code(envOf(name))}`,
-      describe(row.type),
+      shortened(describe(row.type)),
       defaultText(row),
-      `${row.doc}${effects.join('')}`,
+      `${shortened(row.doc)}${effects.join('')}`,
     ]
   })
   return table(['option', 'value', 'default', 'meaning'], rows)
@@ -171,5 +183,10 @@ function routes(): string {
       ]
     }),
   )
-  return table(['request', 'what it does', 'parameters', 'permission', 'responses'], rows)
+  // Routes with the same description share a row.
+  const merged = [...Map.groupBy(rows, (row) => row.slice(1).join('|')).values()].map((same) => [
+    same.map(([request]) => request).join(', '),
+    ...(same[0] ?? []).slice(1),
+  ])
+  return table(['request', 'what it does', 'parameters', 'permission', 'responses'], merged)
 }
