@@ -11,11 +11,13 @@ import { throughputChart } from '../throughput-chart.ts'
 import { fill, keyOf, pairsOf, setOf, Traffic } from './traffic.ts'
 
 const KEYS = 100_000
-const REQUESTS = 30_000
+/** The requests repeat. With fewer, every key would be hot enough for a loan. */
+const REQUESTS = 300_000
 const CONNECTIONS = 64
 /** For each member. */
 const WARM_SECONDS = 5
-const WORKLOADS = { '5 % writes': 0.05, 'only reads': 0 }
+/** Reads come first, because members that have stopped borrowing are slow to try it again. */
+const WORKLOADS = { 'only reads': 0, '5 % writes': 0.05 }
 const SIZES = [
   [3, ['cache', 'read-heavy', 'store']],
   [6, ['cache', 'read-heavy']],
@@ -30,13 +32,13 @@ export async function measureCapacity({ rounds, quick }: Plan): Promise<Section>
       started.use(await Pods.start(1, DEFAULT_STORE_MIB)).at(0),
     )
     await Promise.all(singles.map((single) => fill(single, KEYS)))
-    await workloads[0].run(singles, CONNECTIONS, quick ? 1 : 2 * count)
+    await workloads[1].run(singles, CONNECTIONS, quick ? 1 : 2 * count)
     for (const profile of profiles) {
       await using pods = await Pods.start(count, DEFAULT_STORE_MIB, { isPersistent: profile === 'store' }, { profile })
       await fill(pods.at(0), KEYS)
-      await workloads[0].run(pods.all, CONNECTIONS, quick ? 1 : WARM_SECONDS * count)
       const [capacities, messages]: [number[], number[]] = [[], []]
       for (const traffic of workloads) {
+        await traffic.run(pods.all, CONNECTIONS, quick ? 1 : WARM_SECONDS * count)
         const pairs = await Array.fromAsync({ length: rounds }, async () => ({
           own: await traffic.run(pods.all, CONNECTIONS, 2),
           control: await traffic.run(singles, CONNECTIONS, 2),
