@@ -83,7 +83,8 @@ export const Op = codes('Op', {
    * Reads the entry, and may grant a stampede lease: the right to compute the key's value. A lease
    * is granted if the entry is missing or expires within `refreshMs`, and no other client holds
    * one. The lease lasts until the operation's expiry, and the outcome has its `token`. With
-   * `Condition.IfLease`, the operation releases the lease instead. See `stampede-leases.ts`.
+   * `Condition.IfLease`, the operation releases the lease instead. The operation's value names the
+   * holder. See `stampede-leases.ts`.
    */
   Lease: 16,
   /**
@@ -646,7 +647,7 @@ const ROWS = tableOf(Op, {
   ReadCollection: row('read-collection', { writes: false, repeatable: true, returnsValue: true }),
   WriteCollection: row('write-collection', { stores: true, returnsValue: true }),
   // A lease request is safe to resend. If the first attempt was granted the lease and its response
-  // was lost, nobody uses that lease, and it simply expires.
+  // was lost, a request with a holder gets the same lease. Otherwise that lease expires unused.
   Lease: row('lease', { repeatable: true, returnsValue: true }),
 })
 

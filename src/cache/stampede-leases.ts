@@ -3,14 +3,16 @@
  * (Nishtala et al., "Scaling Memcache at Facebook", 2013). These leases have nothing to do with the
  * majority lease of replication.
  *
- * A lease is an internal entry without a value in the slot of its key, so it is replicated,
- * transferred and expired like any other. Its version is the token. A lease is valid until it
- * expires, or until its key is written, deleted or invalidated.
+ * A lease is an internal entry in the slot of its key, so it is replicated, transferred and expired
+ * like any other. Its version is the token. Its value is the holder: an optional ID that the client
+ * has chosen, so that a repeated request gets the same token. A lease is valid until it expires, or
+ * until its key is written, deleted or invalidated.
  *
  * This file has the limits, the operations and the storage of leases. `OperationRunner` executes
  * `Op.Lease` with them. `requests/lease-reads.ts` lets the other clients wait. The syntax
  * is in `commands/table/keys/lease.ts` and `protocols/http/request/lease.ts`.
  */
+import { copyOf } from '../lib/bytes.ts'
 import { Entry, NEVER } from '../model/entry.ts'
 import type { HybridClock } from '../model/hybrid-clock.ts'
 import { leaseKey } from '../model/stored-key.ts'
@@ -29,6 +31,8 @@ type Entries = Pick<Store, 'peek' | 'rules'>
 export const MAX_LEASE_MS = 300_000
 /** Limit for `Operation.refreshMs`: 30 days. */
 export const MAX_REFRESH_MS = 2_592_000_000
+/** Limit for the ID of a lease's holder. */
+export const MAX_HOLDER_BYTES = 64
 /**
  * How long the primary waits for a replica to acknowledge a new stampede lease. The wait is short
  * because it uses up the lease's lifetime.
@@ -52,6 +56,11 @@ export function askForLease(
   operation.refreshMs = refreshMs
   operation.ack = AckMode.Replica
   return operation.setExpiry(ExpiryMode.In, leaseMs)
+}
+
+/** Returns a copy of the holder of a lease, or of an `Op.Lease`. It is empty if there is none. */
+export function holderOf({ value, valueStart, valueEnd }: Entry | Operation): Buffer {
+  return copyOf(value, valueStart, valueEnd)
 }
 
 /** Returns the operation that releases a stampede lease without storing a value. */
@@ -79,8 +88,8 @@ export class LeaseEntries {
     this.#name = name
   }
 
-  /** The token of the valid lease of a key, or `null`. */
-  tokenOf(key: Buffer, current: Version | null): Version | null {
+  /** The valid lease of a key, or `null`. Its bytes are valid until the next write. */
+  leaseOf(key: Buffer, current: Version | null): Entry | null {
     const lease = this.#peek(key)
     if (lease === null || !this.#isLive(lease)) return null
     // A lease is invalid if its key was written or invalidated after the lease was granted. An
@@ -91,8 +100,8 @@ export class LeaseEntries {
   }
 
   /** Replaces the lease of a key. Returns the token, or `null` if there is no memory. */
-  grant(key: Buffer, slot: number, current: Version | null, expiresAtMs: number): Version | null {
-    const lease = new Entry().setKey(leaseKey(key))
+  grant(key: Buffer, slot: number, current: Version | null, expiresAtMs: number, holder: Buffer): Version | null {
+    const lease = new Entry().setKey(leaseKey(key)).setValue(holder)
     const { highest } = this.#store.rules
     this.#hybrid.stamp(lease, laterStamp(highest, current ?? highest), this.#peek(key))
     lease.writer = this.#name()
@@ -106,7 +115,7 @@ export class LeaseEntries {
    */
   end(key: Buffer, slot: number): void {
     const lease = this.#peek(key)
-    if (lease !== null && this.#isLive(lease)) this.grant(key, slot, null, LONG_AGO_MS)
+    if (lease !== null && this.#isLive(lease)) this.grant(key, slot, null, LONG_AGO_MS, holderOf(lease))
   }
 
   #isLive(lease: Entry): boolean {

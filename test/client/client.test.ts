@@ -542,6 +542,18 @@ test('getOrCompute computes without a lease if the server does not know leases',
     ([name], peer) => peer.send(String(name) === 'GETLEASE' ? '-ERR unknown command\r\n' : '$-1\r\n'),
   ))
 
+test('getOrCompute takes a lease from a member that does not know HOLDER', () =>
+  scene(
+    async ({ client, server }) => {
+      assert.is(await client.getOrCompute('k', 1000, () => 1), 1)
+      assert.is(server.heard.at(-1), '1 SETJSON k 1 PX 1000 IFLEASE 1-0-a')
+    },
+    (words, peer) => {
+      if (String(words[0]) !== 'GETLEASE') peer.send('$-1\r\n')
+      else peer.send(words.length > 5 ? '-ERR syntax error\r\n' : '*2\r\n$-1\r\n$5\r\n1-0-a\r\n')
+    },
+  ))
+
 test('timeoutMs of getOrSet limits the read and the write, but not the load', () => {
   const clock = new FakeClock()
   return scene(

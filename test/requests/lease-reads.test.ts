@@ -5,6 +5,7 @@ import * as assert from 'uvu/assert'
 import { type Argument, JackdawClient } from '../../packages/client/src/index.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { LeaseReads, type LeaseRequest } from '../../src/requests/lease-reads.ts'
+import { bulk, ScriptedServer } from '../client/scripted-server.ts'
 import { httpServer } from '../protocols/http/harness.ts'
 import { accessWith } from '../support/access.ts'
 import { FakeClock, SteppedClock } from '../support/fake-clock.ts'
@@ -161,10 +162,23 @@ scene(
   },
 )
 
+scene('only the holder of a lease gets its token again, while the lease is valid', async ({ ask, lease, clock }) => {
+  const token = await lease('HOLDER', 'a')
+  assert.equal([await lease('HOLDER', 'b'), await lease(), await lease('REFRESH', 0, 'HOLDER', 'a')], ['', '', token])
+  await ask('DEL', 'k')
+  const next = await lease('HOLDER', 'a')
+  assert.ok(next !== '' && next !== token)
+  clock.advance(1000)
+  assert.ok(await lease())
+  assert.is(await lease('HOLDER', 'a'), '')
+})
+
 scene('wrong arguments are refused', async ({ ask }) => {
   assert.match(await ask('GETLEASE', 'k', 0), 'the lease must be from 1 to 300000 ms')
   assert.match(await ask('BGETLEASE', 'k', 1, 300_001), 'the wait must be')
   assert.match(await ask('GETLEASE', 'k', 1, 'REFRESH'), 'syntax error')
+  assert.match(await ask('GETLEASE', 'k', 1, 'HOLDER'), 'syntax error')
+  for (const id of ['', 'a'.repeat(65)]) assert.match(await ask('GETLEASE', 'k', 1, 'HOLDER', id), '1 to 64 bytes')
   assert.match(await ask('SET', 'k', 'v', 'NX', 'IFLEASE', '1-1-a'), 'syntax error')
   assert.match(await ask('DELLEASE', 'k', `1-1-${'a'.repeat(256)}`), 'the token must come from GETLEASE')
   await ask('SADD', 'k', 'a')
@@ -272,6 +286,36 @@ scene(
     assert.equal([await client.get('k'), client.counters().unstored], [null, 2])
   },
 )
+
+for (const loss of ['a closed connection', 'a timeout']) {
+  scene(`getOrCompute: after ${loss}, the caller gets the lease whose reply was lost`, async ({ ask }) => {
+    const clock = new FakeClock()
+    let leases = 0
+    const proxy = await ScriptedServer.start(async (words, peer) => {
+      const reply = await ask(...words)
+      if (String(words[0]) !== 'GETLEASE') peer.send(reply === 'OK' ? '+OK\r\n' : bulk(null))
+      else if (++leases > 1) {
+        const token = reply.slice(1) || null
+        peer.send(`*2\r\n${bulk(null)}${bulk(token)}`)
+        if (token === null) client.destroy()
+      } else if (loss === 'a closed connection') peer.socket.destroy()
+      else {
+        clock.advance(100)
+        peer.send(`*2\r\n${bulk(null)}${bulk(null)}`)
+        setImmediate(() => clock.advance(10))
+      }
+    })
+    const client = new JackdawClient({ addresses: [proxy.address], clock })
+    try {
+      const result = client.getOrCompute('k', 5000, () => 7, { timeoutMs: 100 })
+      await until(() => leases === 2, 'the repeated request')
+      assert.equal([await result, await ask('GET', 'k')], [7, '7'])
+    } finally {
+      client.destroy()
+      await proxy.close()
+    }
+  })
+}
 
 scene('getOrCompute: null has its own TTL, and one process refreshes early', async ({ open, clock, stats }) => {
   const client = open()

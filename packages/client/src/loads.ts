@@ -8,8 +8,9 @@
  * failing fast, because otherwise every process would load the value during a failover.
  */
 
+import { randomUUID } from 'node:crypto'
 import { type Clock, MAX_TIMER_MS } from './clock.ts'
-import { JackdawError, TimeoutError } from './errors.ts'
+import { JackdawError, ServerError, TimeoutError } from './errors.ts'
 import { jsonTextOf, toJson } from './json.ts'
 import type { NearCache } from './near-cache.ts'
 import { checkObject, checkSignal, checkTags, checkWhole, expiryWords, refuseUnknown, tagWords } from './options.ts'
@@ -184,8 +185,9 @@ export class Loads {
   async #fillOrWait(load: Load, written: AbortSignal): Promise<Buffer> {
     const clock = this.#clock
     const untilMs = clock.now() + load.waitMs
+    const holder = randomUUID()
     for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
-      const lease = await this.#getLease(load, 0).catch(timeoutAsNull)
+      const lease = await this.#getLease(load, 0, holder).catch(timeoutAsNull)
       if (lease === undefined) {
         this.#failedLookUps++
         return this.#fill(load, ['NX'], written)
@@ -202,7 +204,7 @@ export class Loads {
   async #refresh(load: Load, refreshMs: number, version: string, written: AbortSignal): Promise<void> {
     if (load.leaseMs === 0) await this.#fill(load, ['IFVERSION', version], written)
     else {
-      const { token } = await this.#getLease(load, refreshMs)
+      const { token } = await this.#getLease(load, refreshMs, randomUUID())
       if (token !== null) await this.#fill(load, ['IFLEASE', token], written)
     }
   }
@@ -230,11 +232,22 @@ export class Loads {
     }
   }
 
+  /**
+   * Asks for the lease. If a reply is lost, the next request with the same `holder` gets the lease
+   * that the first one was granted.
+   */
   async #getLease(
     load: Load,
     refreshMs: number,
+    holder: string,
   ): Promise<{ readonly value: Buffer | null; readonly token: Buffer | null }> {
-    const [value, token] = arrayOf(await this.#send(load, ['GETLEASE', load.key, load.leaseMs, 'REFRESH', refreshMs]))
+    const command = ['GETLEASE', load.key, load.leaseMs, 'REFRESH', refreshMs]
+    const reply = await this.#send(load, [...command, 'HOLDER', holder]).catch((error: unknown) => {
+      // A member of version 0.8.0 does not know HOLDER.
+      if (error instanceof ServerError && error.message.startsWith('ERR syntax error')) return this.#send(load, command)
+      throw error
+    })
+    const [value, token] = arrayOf(reply)
     return { value: bytesOrNull(value), token: bytesOrNull(token) }
   }
 
