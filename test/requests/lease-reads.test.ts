@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type Argument, JackdawClient } from '../../packages/client/src/index.ts'
+import { type Argument, type ClientOptions, JackdawClient } from '../../packages/client/src/index.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { LeaseReads, type LeaseRequest } from '../../src/requests/lease-reads.ts'
 import { bulk, ScriptedServer } from '../client/scripted-server.ts'
@@ -13,7 +13,7 @@ import { type LocalCache, localCache } from '../support/local-cache.ts'
 import { deleteOf } from '../support/operations.ts'
 import { FakeRequester } from '../support/requester.ts'
 import { respClient } from '../support/resp-server.ts'
-import { until } from '../support/until.ts'
+import { PATIENT_CLIENT, until } from '../support/until.ts'
 
 const test = suite('server: lease reads')
 
@@ -26,7 +26,7 @@ user plain on >plain ~* +get +set
 interface Scene extends LocalCache {
   /** The clock of the cache. */
   readonly clock: FakeClock
-  readonly open: (database?: number) => JackdawClient
+  readonly open: (database?: number, options?: ClientOptions) => JackdawClient
   /** Returns the reply or the error as text. */
   readonly ask: (...words: Argument[]) => Promise<string>
   /** Returns the token for the key `k`, or an empty string. */
@@ -45,8 +45,8 @@ function scene(name: string, body: (scene: Scene) => Promise<void>): void {
     const addresses = [`127.0.0.1:${await resp.listen('127.0.0.1', 0)}`]
     const url = `http://127.0.0.1:${await web.listen('127.0.0.1', 0)}/v1/k`
     const clients: JackdawClient[] = []
-    const open = (database = 0): JackdawClient => {
-      const client = new JackdawClient({ addresses, database, requestTimeoutMs: 60_000, connectTimeoutMs: 60_000 })
+    const open = (database = 0, options: ClientOptions = {}): JackdawClient => {
+      const client = new JackdawClient({ addresses, database, ...PATIENT_CLIENT, ...options })
       clients.push(client)
       return client
     }
@@ -373,6 +373,20 @@ scene(
     assert.not.ok(await isStored(() => client.invalidateTags(['row']), 0), 'without a lease')
   },
 )
+
+scene('a loaded value whose tags exceed a limit is returned, reported, and not stored', async ({ open, lease }) => {
+  const errors: string[] = []
+  const client = open(0, { onCall: ({ command, error }) => error && errors.push(`${command} ${error.name}`) })
+  for (const rows of [Array.from({ length: 65 }, (_, i) => `row:${i}`), ['x'.repeat(256)], ['']]) {
+    assert.equal(await client.getOrCompute('k', 5000, () => rows, { tags: (loaded) => loaded }), rows)
+    assert.equal(await client.getOrSetJson('k', () => rows, { tags: rows }), rows)
+  }
+  assert.equal([await client.get('k'), client.counters().unstored], [null, 6])
+  assert.equal(errors, Array(6).fill('SETJSON RangeError'))
+  const mistake = await client.getOrCompute('k', 5000, () => 1, { tags: () => 'row' as never }).catch(String)
+  assert.match(String(mistake), 'TypeError')
+  assert.ok(await lease(), 'the lease is released')
+})
 
 scene('a refresh that keeps the tags is refused after one of them was invalidated', async ({ ask, lease }) => {
   await ask('SET', 'k', 'first', 'PX', 60_000, 'TAGS', 1, 't')

@@ -13,7 +13,7 @@ import { type Clock, MAX_TIMER_MS } from './clock.ts'
 import { JackdawError, ServerError, TimeoutError } from './errors.ts'
 import { jsonTextOf, toJson } from './json.ts'
 import type { NearCache } from './near-cache.ts'
-import { checkObject, checkSignal, checkTags, checkWhole, expiryWords, refuseUnknown, tagWords } from './options.ts'
+import { checkObject, checkSignal, checkWhole, expiryWords, refuseUnknown, tagLimitError, tagWords } from './options.ts'
 import { arrayOf, bytesOrNull, entryOrNull, type StoredEntry } from './reply-shape.ts'
 import type { Reply } from './resp.ts'
 import type { Command, Sender, TtlOptions } from './sender.ts'
@@ -24,7 +24,8 @@ type Key = string | Uint8Array
 export interface LoadOptions<T = string | Uint8Array> extends TtlOptions {
   /**
    * The tags of the value, for `invalidateTags`, or a function that returns them for the loaded
-   * value: up to 64 tags of 1 to 255 bytes. Default: none.
+   * value. A value with more than 64 tags, or with a tag that does not have 1 to 255 bytes, is
+   * returned but not stored. Default: none.
    */
   readonly tags?: readonly Key[] | ((value: T) => readonly Key[]) | undefined
   /**
@@ -56,8 +57,11 @@ export interface JsonLoadOptions<T = unknown> extends LoadOptions<T> {
 interface Load {
   readonly key: Key
   readonly compute: () => Promise<Buffer>
-  /** Builds the command that stores the loaded value. The caller appends a condition such as NX. */
-  readonly command: (value: Buffer) => Command
+  /**
+   * Builds the command that stores the loaded value. The caller appends a condition such as NX.
+   * Returns null, and reports the reason, if the value cannot be stored with its tags.
+   */
+  readonly command: (value: Buffer) => Command | null
   /** Whether the tags are known only once the value is loaded. */
   readonly hasLateTags: boolean
   readonly leaseMs: number
@@ -114,7 +118,7 @@ export class Loads {
   ): Promise<Buffer> {
     const {
       ttlMs,
-      tags,
+      tags = [],
       missingTtlMs,
       refreshMs = 0,
       leaseMs = 0,
@@ -132,20 +136,18 @@ export class Loads {
     const [expiry, missingExpiry] = [expiryWords(ttlMs), expiryWords(missingTtlMs)]
     const hasLateTags = typeof tags === 'function'
     const knownTags = hasLateTags ? 'unknown' : tags
-    let tagged = hasLateTags ? [] : tagWords(tags)
+    let tagged = hasLateTags ? [] : tagWordsOrError(tags)
     const compute = async (): Promise<Buffer> => {
       const value = await loadValue()
-      if (hasLateTags) tagged = tagWords(checkTags(tags(value)))
+      if (hasLateTags) tagged = tagWordsOrError(tags(value))
       return name === 'SET' ? loadedBytes(value) : Buffer.from(toJson(value))
     }
     const isMissing = (value: Buffer): boolean => missingTtlMs !== undefined && value.equals(NULL)
-    const command = (value: Buffer): Command => [
-      name,
-      key,
-      value,
-      ...(isMissing(value) ? missingExpiry : expiry),
-      ...tagged,
-    ]
+    const command = (value: Buffer): Command | null => {
+      if (!(tagged instanceof Error)) return [name, key, value, ...(isMissing(value) ? missingExpiry : expiry), ...tagged]
+      this.#sender.reportUnsent(name, tagged)
+      return null
+    }
     const load: Load = { key, compute, command, hasLateTags, leaseMs, waitMs, timeoutMs }
     const id = idOf(key)
     const fetch = async (written: AbortSignal, seal: () => void): Promise<Buffer> => {
@@ -223,7 +225,8 @@ export class Loads {
     try {
       const value = await load.compute()
       this.#near?.drop(load.key)
-      reply = await this.#send(load, [...load.command(value), ...condition], signal).catch(noError)
+      const command = load.command(value)
+      if (command !== null) reply = await this.#send(load, [...command, ...condition], signal).catch(noError)
       this.#near?.drop(load.key)
       if ((reply === undefined || (reply === null && token !== undefined)) && !written.aborted) this.#unstored++
       return value
@@ -317,6 +320,10 @@ function noError(error: unknown): undefined {
  */
 function timeoutAsNull(error: unknown): null | undefined {
   return error instanceof TimeoutError ? null : noError(error)
+}
+
+function tagWordsOrError(tags: readonly Key[]): Command | RangeError {
+  return tagLimitError(tags) ?? tagWords(tags)
 }
 
 function loadedBytes(value: unknown): Buffer {

@@ -275,11 +275,21 @@ export function checkTtl(ttlMs: number): number {
 
 /** Throws `TypeError` or `RangeError` for tags that the server would refuse. */
 export function checkTags<T>(tags: readonly T[]): readonly T[] {
+  const error = tagLimitError(tags)
+  if (error !== null) throw error
+  return tags
+}
+
+/**
+ * Returns an error if the tags exceed the limits of the server. Throws `TypeError` if they are not
+ * a list of tags.
+ */
+export function tagLimitError<T>(tags: readonly T[]): RangeError | null {
   if (!Array.isArray(tags) || tags.some((tag) => typeof tag !== 'string' && !(tag instanceof Uint8Array)))
     throw new TypeError('tags must be an array of strings or Uint8Arrays')
   if (tags.length > MAX_TAGS || tags.some((tag) => tag.length === 0 || Buffer.byteLength(tag) > MAX_TAG_BYTES))
-    throw new RangeError(`there can be up to ${MAX_TAGS} tags of 1 to ${MAX_TAG_BYTES} bytes each`)
-  return tags
+    return new RangeError(`there can be up to ${MAX_TAGS} tags of 1 to ${MAX_TAG_BYTES} bytes each`)
+  return null
 }
 
 /** Returns the arguments of SET that attach `tags` to the value. */

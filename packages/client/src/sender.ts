@@ -95,6 +95,13 @@ export class Sender {
     return request.promise
   }
 
+  /** Tells `onCall` about a command that was not sent, because the server would refuse it. */
+  reportUnsent(command: string, error: Error): void {
+    const { onCall } = this.#settings
+    // As for other calls, an exception of `onCall` does not reach the caller.
+    void Promise.resolve().then(() => onCall?.({ command, durationMs: 0, error, retries: 0, retriedAfter: null }))
+  }
+
   #report(command: string, request: Request): void {
     const { clock, onCall } = this.#settings
     if (onCall === null) return
