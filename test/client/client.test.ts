@@ -438,6 +438,16 @@ test('if the read fails, the value is loaded, and this is counted', async () => 
   await client.close()
 })
 
+test('getOrSetJson parses an object or array that another client has stored as text', () =>
+  scene(async ({ client }) => {
+    const results = []
+    for (const text of ['{"price":5}', '[1]', '[draft] title', 'null']) {
+      await client.set('k', text)
+      results.push(await client.getOrSetJson<unknown>('k', () => 'loaded'))
+    }
+    assert.equal(results, [{ price: 5 }, [1], '[draft] title', 'null'])
+  }))
+
 test('every caller of getOrSetJson receives its own object', () =>
   scene(async ({ client }) => {
     const load = (): { list: number[] } => ({ list: [1] })

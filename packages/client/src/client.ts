@@ -14,7 +14,7 @@
  */
 import { NotJsonError, ServerError } from './errors.ts'
 import { parseInfo, type ServerInfo } from './info.ts'
-import { jsonTextOf, parseJson, toJson } from './json.ts'
+import { type AsJson, jsonTextOf, parseJson, toJson } from './json.ts'
 import { type JsonLoadOptions, type LoadCounters, type LoadOptions, Loads } from './loads.ts'
 import { NearCache } from './near-cache.ts'
 import {
@@ -159,7 +159,7 @@ export class JackdawClient {
    * await cache.setJson('user:7', { name: 'Ada' })
    * console.log(await cache.getJson('user:7')) // { name: 'Ada' }
    */
-  async getJson<T = unknown>(key: Key, options: CallOptions = {}): Promise<T | null> {
+  async getJson<T = unknown>(key: Key, options: CallOptions = {}): Promise<AsJson<T> | null> {
     const entry = await this.#nearOrStored(key, options)
     return entry === null ? null : parseJson<T>(key, jsonTextOf(entry))
   }
@@ -218,7 +218,7 @@ export class JackdawClient {
    * @example
    * console.log(await cache.updateJson('cart:7', (cart) => [...(cart ?? []), 'pen'])) // [ 'pen' ]
    */
-  async updateJson<T>(key: Key, change: (value: T | null) => T | Promise<T>, options: WriteOptions = {}): Promise<T> {
+  async updateJson<T>(key: Key, change: (value: AsJson<T> | null) => T | Promise<T>, options: WriteOptions = {}): Promise<T> {
     const { ttlMs, tags, ...call } = checkObject(options)
     const expiry = expiryWords(ttlMs)
     const tagged = tags === undefined ? ['KEEPTAGS'] : tagWords(tags)
@@ -334,7 +334,7 @@ export class JackdawClient {
    * await cache.setJson('user:7', { name: 'Ada' })
    * console.log(await cache.getManyJson(['user:7', 'missing'])) // [ { name: 'Ada' }, null ]
    */
-  getManyJson<T = unknown>(keys: readonly Key[], options: CallOptions = {}): Promise<(T | null)[]> {
+  getManyJson<T = unknown>(keys: readonly Key[], options: CallOptions = {}): Promise<(AsJson<T> | null)[]> {
     return each(keys, (key) => this.getJson<T>(key, options))
   }
 
@@ -380,14 +380,16 @@ export class JackdawClient {
   }
 
   /**
-   * Same as `getOrSet` for JSON. Every caller receives its own object.
+   * Same as `getOrSet` for JSON. Every caller receives its own object, which has been through JSON
+   * even if it was just loaded. Stored text is parsed if it is a JSON object or array, and is
+   * otherwise returned as a string.
    *
    * @example
    * const loadUser = async (id) => ({ id, name: 'Ada' })
    * const user = await cache.getOrSetJson('user:7', () => loadUser(7), { ttlMs: 30_000 })
    * console.log(user.name) // Ada
    */
-  async getOrSetJson<T>(key: Key, load: () => T | Promise<T>, options: JsonLoadOptions<T> = {}): Promise<T> {
+  async getOrSetJson<T>(key: Key, load: () => T | Promise<T>, options: JsonLoadOptions<T> = {}): Promise<AsJson<T>> {
     checkLoad(load)
     return parseJson<T>(key, await this.#loads.getOrSet(key, load, options, 'SETJSON'))
   }
@@ -407,7 +409,7 @@ export class JackdawClient {
     ttlMs: number,
     compute: () => T | Promise<T>,
     options: Omit<JsonLoadOptions<T>, 'ttlMs'> = {},
-  ): Promise<T> {
+  ): Promise<AsJson<T>> {
     const { leaseMs = DEFAULT_LEASE_MS, ...others } = checkObject(options)
     return this.getOrSetJson(key, compute, { ...others, leaseMs, ttlMs: checkTtl(ttlMs) })
   }
@@ -517,7 +519,7 @@ export class JackdawClient {
    */
   async *searchJson<T = unknown>(
     options: SearchOptions = {},
-  ): AsyncGenerator<[key: string, value: T], void, undefined> {
+  ): AsyncGenerator<[key: string, value: AsJson<T>], void, undefined> {
     const { signal, timeoutMs } = checkObject(options)
     // SEARCH does not say whether a value is text or JSON, so each entry is read by itself.
     const read = (key: Buffer): Promise<StoredEntry | null> =>

@@ -28,6 +28,7 @@ export {
   ValueTooLargeError,
 } from './errors.ts'
 export type { ServerInfo } from './info.ts'
+export type { AsJson } from './json.ts'
 export type { JsonLoadOptions, LoadOptions } from './loads.ts'
 export type { Acknowledgement, ClientOptions, Credentials, FinishedCall, TlsOptions } from './options.ts'
 export type { KeysOptions, SearchOptions, WalkOptions } from './pages.ts'

@@ -11,7 +11,7 @@
 import { randomUUID } from 'node:crypto'
 import { type Clock, MAX_TIMER_MS } from './clock.ts'
 import { JackdawError, ServerError, TimeoutError } from './errors.ts'
-import { jsonTextOf, toJson } from './json.ts'
+import { loadedJsonOf, toJson } from './json.ts'
 import type { NearCache } from './near-cache.ts'
 import { checkObject, checkSignal, checkWhole, expiryWords, refuseUnknown, tagLimitError, tagWords } from './options.ts'
 import { arrayOf, bytesOrNull, entryOrNull, type StoredEntry } from './reply-shape.ts'
@@ -174,7 +174,7 @@ export class Loads {
         this.#refreshes
           .fly(id, (signal) => this.#refresh(load, refreshMs, found.version, signal), knownTags)
           .catch(() => {})
-      return name === 'SETJSON' ? jsonTextOf(found) : found.value
+      return name === 'SETJSON' ? loadedJsonOf(found) : found.value
     }
     return untilAborted(this.#flights.fly(id, fetch, knownTags), signal)
   }
