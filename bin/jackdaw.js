@@ -32,7 +32,14 @@ if (namedNode) {
 }
 
 function runWith(node) {
-  const child = spawn(node, [inPackage('bin/command-line.js'), ...process.argv.slice(2)], { stdio: 'inherit' })
+  const relays = process.argv[2] === 'dev' && process.send !== undefined
+  const stdio = relays ? ['inherit', 'inherit', 'inherit', 'ipc'] : 'inherit'
+  const child = spawn(node, [inPackage('bin/command-line.js'), ...process.argv.slice(2)], { stdio })
+  if (relays) {
+    // These are the messages of `startCluster`. Sending fails only if the other process has ended.
+    process.on('message', (message) => child.send(message, () => {}))
+    child.on('message', (message) => process.send(message, () => {}))
+  }
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGHUP', 'SIGUSR2'])
     process.on(signal, () => child.kill(signal))
   child.on('exit', (code, signal) => process.exit(code ?? 128 + (constants.signals[signal] ?? 0)))

@@ -1,7 +1,8 @@
 /**
- * `npm run tarball [-- FOLDER]`: writes the npm package as `jackdaw-VERSION.tgz`. The bundle
- * contains all dependencies, so the tarball gets a manifest without them. With the project's own
- * manifest, an installation would download them a second time.
+ * `npm run tarball [-- FOLDER]`: writes the npm packages `jackdaw-VERSION.tgz` and
+ * `jackdaw-client-VERSION.tgz`. The server's bundle contains all dependencies, so its tarball gets
+ * a manifest without them. With the project's own manifest, an installation would download them a
+ * second time.
  */
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdtempDisposableSync, writeFileSync } from 'node:fs'
@@ -15,10 +16,9 @@ const destination = resolve(process.env['INIT_CWD'] ?? '', process.argv[2] ?? ro
 using folder = mkdtempDisposableSync(join(tmpdir(), 'jackdaw-tarball-'))
 for (const path of [...packageJson.files, 'LICENSE', 'README.md'])
   cpSync(join(root, path), join(folder.path, path), { recursive: true })
-const { name, version, description, license, type, engines, bin } = packageJson
-const manifest = { name, version, description, license, type, engines, bin }
+const { name, version, description, license, type, engines, main, types, bin } = packageJson
+// Yarn would keep the package in a zip file, from which the members cannot run.
+const manifest = { name, version, description, license, type, engines, main, types, bin, preferUnplugged: true }
 writeFileSync(join(folder.path, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
-execFileSync('npm', ['pack', '--loglevel=error', `--pack-destination=${destination}`], {
-  cwd: folder.path,
-  stdio: 'inherit',
-})
+for (const cwd of [folder.path, join(root, 'packages/client')])
+  execFileSync('npm', ['pack', '--loglevel=error', `--pack-destination=${destination}`], { cwd, stdio: 'inherit' })

@@ -1,5 +1,5 @@
 /**
- * Checks packages/client/README.md: its first command installs the package, and its examples and
+ * Checks packages/client/README.md: with the packed package, its examples and
  * examples/node.mjs print what their comments say. `npm run test:libraries` repeats this with the
  * oldest supported Node.js. Also checks the `@example` of each method in
  * packages/client/src/client.ts.
@@ -27,7 +27,6 @@ const run = promisify(execFile)
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const NODE = process.env['README_NODE'] || process.execPath
 const readme = await readFile(join(ROOT, 'packages/client/README.md'), 'utf8')
-const [install = ''] = [...readme.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, code]) => code)
 /** Short examples continue with the client of the first one. */
 const examples = [...readme.matchAll(/^```js\n(.*?)^```$/gms)].map(([, code = '']) => {
   if (code.includes('new JackdawClient')) return code
@@ -58,7 +57,8 @@ function documentedOutput(example: string): string {
 test.before(async (context) => {
   context.project = await mkdtemp(join(tmpdir(), 'jackdaw-client-'))
   const env = { ...process.env, npm_config_offline: 'true', npm_config_audit: 'false' }
-  await run('sh', ['-c', install.replace('~/jackdaw/', `'${ROOT}'`)], { cwd: context.project, env })
+  const install = `npm install "$(npm pack --silent '${ROOT}packages/client')"`
+  await run('sh', ['-c', install], { cwd: context.project, env })
 })
 
 test.after(({ project }) => rm(project, { recursive: true }))

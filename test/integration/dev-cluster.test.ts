@@ -1,12 +1,17 @@
 /** `jackdaw dev` on separate ports. */
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
+import { tmpdir } from 'node:os'
 import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
+import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { Ready } from '../../src/cli/dev/dev-messages.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { until } from '../support/until.ts'
 
@@ -96,6 +101,69 @@ test('it reports free ports in one line, and its members end after it is killed'
     await until(async () => `${await statuses()}` === '0,0', 'the members to end')
   } finally {
     child.kill()
+  }
+})
+
+const ON_FREE_PORTS = [SCRIPT, 'dev', '--base-port=0', '--data-dir=', '--json']
+
+async function readyLine(stdout: Readable): Promise<Ready> {
+  const { value } = await createInterface(stdout)[Symbol.asyncIterator]().next()
+  assert.ok(value, 'the cluster did not start')
+  return JSON.parse(value)
+}
+
+test('it says why it ends with the shell that started it, and outlives that shell with --keep-running', async () => {
+  const step = async (...flags: string[]) => {
+    const shell = spawn('sh', ['-c', '"$@" & read line', 'sh', process.execPath, ...ON_FREE_PORTS, '--nodes=1', ...flags])
+    return { shell, said: text(shell.stderr), ready: await readyLine(shell.stdout) }
+  }
+  const [kept, usual] = await Promise.all([step('--keep-running'), step()])
+  try {
+    kept.shell.kill('SIGKILL')
+    await once(kept.shell, 'exit')
+    process.kill(kept.ready.pid, 'SIGHUP')
+    usual.shell.kill('SIGKILL')
+    assert.match(await usual.said, 'add --keep-running')
+    assert.ok((await fetch(`http://127.0.0.1:${kept.ready.members[0]?.ports.admin}/readyz`)).ok)
+  } finally {
+    process.kill(kept.ready.pid)
+  }
+  assert.is(await kept.said, '')
+})
+
+test('it does not ask a proxy whether its members are ready', async () => {
+  const [port] = await freePorts(1)
+  const env = { ...process.env, NODE_USE_ENV_PROXY: '1', http_proxy: `http://127.0.0.1:${port}`, no_proxy: 'localhost' }
+  const proxy = createServer(() => child.kill()).listen(port, '127.0.0.1')
+  const child = spawn(process.execPath, [...ON_FREE_PORTS, '--nodes=2'], { env, stdio: ['ignore', 'pipe', 'ignore'] })
+  try {
+    await readyLine(child.stdout)
+  } finally {
+    child.kill()
+    proxy.close()
+  }
+})
+
+test('if another program takes a free port before its member, the cluster starts on other ports', async () => {
+  using folder = mkdtempDisposableSync(`${tmpdir()}/jackdaw-dev-`)
+  const [asked, taken] = [`${folder.path}/asked`, `${folder.path}/taken`]
+  // Each member names its gossip port, and waits until the test has taken one.
+  const preload = `
+    import { existsSync, writeFileSync } from 'node:fs'
+    const port = process.argv.find((word) => word.startsWith('--gossip-port='))?.split('=')[1]
+    if (port) writeFileSync('${asked}', port)
+    while (port && !existsSync('${taken}')) await new Promise((resolve) => setTimeout(resolve, 10))`
+  const env = { ...process.env, NODE_OPTIONS: `--import="data:text/javascript,${encodeURIComponent(preload)}"` }
+  const child = spawn(process.execPath, [...ON_FREE_PORTS, '--nodes=1'], { env, stdio: ['ignore', 'pipe', 'ignore'] })
+  const other = createServer()
+  try {
+    await until(async () => readFileSync(asked, 'utf8') !== '', 'the port')
+    await once(other.listen(Number(readFileSync(asked, 'utf8')), '127.0.0.1'), 'listening')
+    writeFileSync(taken, '')
+    await readyLine(child.stdout)
+  } finally {
+    child.kill()
+    other.close()
   }
 })
 

@@ -1,8 +1,8 @@
 /**
  * `npm run test:package`: installs the npm package into empty folders and uses it, without root.
  * npm 12 builds the tarball in a clone. It runs on each supported version of Node.js, with npm 12,
- * and with pnpm. With `--full`, the Git URL runs on each version too. The last line is
- * `N passed, N failed`.
+ * and with pnpm. With `--full`, the Git URL runs on each version too, and npm, pnpm and Yarn each
+ * run the documented test under `node --test` and Vitest. The last line is `N passed, N failed`.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
@@ -21,12 +21,26 @@ const VERSIONS = ['20', '22', '24', packageJson.devDependencies.node]
 const NPM_12 = 'npm@12.2.3'
 const PNPM_VERSION = '12.31.0'
 const PNPM = `pnpm@${PNPM_VERSION}`
+const YARN = '@yarnpkg/cli-dist@4.19.0'
+const VITEST = 'vitest@5.1.2'
+const IS_FULL = process.argv.includes('--full')
 const MAX_PACKAGE_KB = 25_000
 const NOBODY = 65_534
 const USER = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : {}
 const TIMEOUT_MS = 600_000
 const NOT_IN_GIT = /(^|\/)(node_modules|dist|\.git)$|^(data|coverage)$/
 const EXAMPLE = /```js\n(.*?)```/s.exec(readFileSync(`${ROOT}docs/start/package.md`, 'utf8'))?.[1] ?? ''
+const TYPED = `import { startCluster } from 'jackdaw'
+import { JackdawClient } from 'jackdaw-client'
+import { expect, test } from 'vitest'
+
+test('a member restarts', { timeout: ${TIMEOUT_MS} }, async () => {
+  await using cluster = await startCluster({ nodes: 2 })
+  await using cache = new JackdawClient({ addresses: cluster.members.map(({ redisUrl }) => redisUrl) })
+  await cache.set('greeting', 'hello')
+  for (const member of cluster.members) await member.restart()
+  expect(await cache.getText('greeting')).toBe('hello')
+})`
 
 /** A user with one version of Node.js. All users share one home, and so the downloads. */
 class User {
@@ -48,6 +62,8 @@ class User {
       PATH: path.join(delimiter),
       npm_config_registry: registry,
       pnpm_config_registry: registry,
+      YARN_NPM_REGISTRY_SERVER: registry,
+      YARN_UNSAFE_HTTP_WHITELIST: new URL(registry).hostname,
     }
     const name = `node-${process.platform}-${process.arch}@${version}`
     this.run(home, `mkdir ${own} && cd ${own} && tar -xzf "$(npm pack --silent ${name})" package/bin/node`)
@@ -110,8 +126,26 @@ async function useProject(user: User, source: string): Promise<void> {
   if (source === tarball) assert.ok(kilobytes * 1.024 <= MAX_PACKAGE_KB, `the installation has ${kilobytes} KiB`)
   await useCluster(user, folder, 'npx jackdaw')
   assert.match(user.run(folder, 'npx jackdaw start -h'), /--resp-port/)
+  runExample(user, folder, 'node')
+}
+
+function runExample(user: User, folder: string, node: string): void {
   writeFileSync(join(folder, 'cache.test.mjs'), EXAMPLE)
-  assert.match(user.run(folder, 'node --test --test-reporter=tap'), /^# pass 1$/m)
+  assert.match(user.run(folder, `${node} --test --test-reporter=tap`), /^# pass 1$/m)
+}
+
+/** Installs both packages with a package manager, and runs two test files at the same time. */
+function useVitest(user: User, add: string, exec: string): void {
+  const folder = user.run(home, 'mktemp -d -p "$PWD"')
+  user.run(folder, `echo '{"type":"module"}' >package.json && ${add} ${tarball} ${clientTarball} ${VITEST}`)
+  runExample(user, folder, `${exec} node`)
+  const example = EXAMPLE.replace("{ after, test } from 'node:test'", "{ afterAll as after, test } from 'vitest'")
+  writeFileSync(join(folder, 'cache.test.mjs'), example)
+  writeFileSync(join(folder, 'typed.test.ts'), TYPED)
+  for (const pool of ['forks', 'threads']) {
+    const output = user.run(folder, `${exec} vitest run --pool=${pool} --maxWorkers=2`, { NO_COLOR: '1' })
+    assert.match(output, /Tests +2 passed/)
+  }
 }
 
 using work = mkdtempDisposableSync(join(tmpdir(), 'jackdaw-package-'))
@@ -121,10 +155,11 @@ mkdirSync(home)
 cpSync(ROOT, source, { recursive: true, filter: (path) => !NOT_IN_GIT.test(relative(ROOT, path)) })
 if ('uid' in USER) execFileSync('chown', ['-R', `${NOBODY}:${NOBODY}`, home])
 const tarball = join(source, `jackdaw-${packageJson.version}.tgz`)
+const clientTarball = join(source, `jackdaw-client-${packageJson.version}.tgz`)
 const users = VERSIONS.map((version) => new User(home, version))
 const oldest = users[0] as User
 oldest.run(source, 'git init -q && git add -A && git -c user.name=test -c user.email=test@example.com commit -qm test')
-const modern = new User(home, '24', [NPM_12, PNPM])
+const modern = new User(home, '24', [NPM_12, PNPM, ...(IS_FULL ? [YARN] : [])])
 modern.run(source, 'npm ci && npm run tarball')
 
 const checks: Record<string, () => Promise<void>> = {
@@ -157,6 +192,17 @@ const checks: Record<string, () => Promise<void>> = {
     assert.match(output, /^jackdaw: downloading Node.js /m)
     await useCluster(modern, folder, 'node_modules/.bin/jackdaw')
   },
+  'startCluster has types, and CommonJS can require it': async () => {
+    const folder = modern.project(tarball)
+    const typed = `import { type Cluster, startCluster } from 'jackdaw'
+      await using cluster: Cluster = await startCluster({ profile: 'store' })
+      export const urls: string[] = cluster.members.map(({ url }) => url)
+      // @ts-expect-error
+      await startCluster({ profile: 'shop' })`
+    writeFileSync(join(folder, 'types.mts'), typed)
+    modern.run(folder, `${source}/node_modules/.bin/tsc --noEmit --strict --module nodenext --target es2022 types.mts`)
+    assert.equal(modern.run(folder, `node -p "typeof require('jackdaw').startCluster"`), 'function')
+  },
   'a global installation runs': async () => {
     oldest.run(home, `npm install --global --prefix ${home}/global ${tarball}`)
     await useCluster(oldest, oldest.run(home, 'mktemp -d -p "$PWD"'), `${home}/global/bin/jackdaw`)
@@ -164,8 +210,13 @@ const checks: Record<string, () => Promise<void>> = {
 }
 for (const [index, user] of users.entries()) {
   checks[`the tarball runs on Node.js ${VERSIONS[index]}`] = () => useProject(user, tarball)
-  if (process.argv.includes('--full'))
+  if (IS_FULL)
     checks[`the Git URL runs on Node.js ${VERSIONS[index]}`] = () => useProject(user, `git+file://${source}`)
+}
+if (IS_FULL) {
+  checks['tests run with npm'] = async () => useVitest(modern, 'npm install --save-dev', 'npx --no --')
+  checks['tests run with pnpm'] = async () => useVitest(modern, 'pnpm add --save-dev', 'pnpm exec')
+  checks['tests run with Yarn'] = async () => useVitest(modern, 'touch yarn.lock && yarn add --dev', 'yarn')
 }
 let failed = 0
 for (const [name, check] of Object.entries(checks)) {

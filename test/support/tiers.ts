@@ -125,6 +125,7 @@ export const ALSO_CI = [
   'test/integration/resp-differential.test.ts',
   'test/integration/set-differential.test.ts',
   'test/integration/sorted-set-differential.test.ts',
+  'test/integration/start-cluster.test.ts',
   'test/integration/stock-clients.test.ts',
   'test/integration/stop-under-load.test.ts',
   'test/integration/stream-differential.test.ts',

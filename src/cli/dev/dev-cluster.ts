@@ -2,76 +2,110 @@
  * `jackdaw dev` and `npm run cluster`: a cluster on this machine for development and tests, with a
  * process for each member.
  *
- * Each member has an IPC channel to this process. It reports its ports there, and stops when the
- * channel closes, so it also ends if this process is killed. Ctrl-C ends all members, and so does
- * closing the terminal. SIGUSR2 starts the members that have ended. If a member ends before the
- * cluster is ready, all are stopped.
+ * Each member has an IPC channel to this process. It reports there when it listens, and stops when
+ * the channel closes, so it also ends if this process is killed. Ctrl-C ends all members. SIGUSR2
+ * starts the members that have ended. If a member ends before the cluster is ready, all are
+ * stopped. `bin/end-with-parent.js` stops the cluster when its terminal or its parent ends.
+ *
+ * `start-cluster.ts` runs this program with an IPC channel, and sends orders for single members.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { type AddressInfo, createServer } from 'node:net'
+import { Agent, get } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { MAIN } from '../../launcher/launch.ts'
 import { NODE_FLAGS } from '../../launcher/node-flags.ts'
-import { type DevOptions, type Ports, portsOf } from './dev-options.ts'
+import type { Order, Ports, Ready, Result } from './dev-messages.ts'
+import { type DevOptions, mapPorts, PORTS_PER_MEMBER, portsOf } from './dev-options.ts'
+import { areFree, freePorts, HOST } from './free-ports.ts'
 
-const HOST = '127.0.0.1'
 const POLL_MS = 50
+/** Another program on the admin port may never respond. */
+const PROBE_TIMEOUT_MS = 2000
 const STDERR = 2
-const FAILED = 'The cluster did not start: see above. Beside another one, it needs its own --data-dir and --base-port'
+const FAILED = 'The cluster did not start: see above.'
+const BESIDE_ANOTHER = 'Beside another one, it needs its own --data-dir and --base-port'
 
 interface Member {
   readonly name: string
-  /** Until the member listens, a port can be 0. */
   ports: Ports
   child: ChildProcess | null
   isListening: boolean
+  /** Whether an order ends the current process, so that its end is no news. */
+  isOrderedToEnd: boolean
 }
 
 /** Runs the cluster until it is stopped. Resolves with false if it has ended by itself. */
 export async function runDevCluster(options: DevOptions): Promise<boolean> {
-  const { nodes, basePort } = options
+  const { basePort } = options
   if (basePort !== 0 && (await isReady(portsOf(basePort, 0)))) {
     console.error('A cluster is already running on these ports. To start another one: --base-port 0 --data-dir DIR')
     return false
   }
-  // Members choose their other ports themselves, but must know each other's gossip ports.
-  const free = basePort === 0 ? await freePorts(nodes) : []
-  const members = Array.from({ length: nodes }, (_, index): Member => {
-    const ports = portsOf(basePort, index)
-    const gossip = free[index] ?? ports.gossip
-    return { name: `jackdaw-${index}`, ports: { ...ports, gossip }, child: null, isListening: false }
-  })
-  return new DevCluster(options, members).run()
+  return new DevCluster(options).run()
 }
 
 class DevCluster {
   readonly #options: DevOptions
-  readonly #members: readonly Member[]
-  readonly #ended = Promise.withResolvers<void>()
+  #members: readonly Member[] = []
+  #ended = Promise.withResolvers<void>()
+  /** `failed`: a member has ended during the start. Only a new attempt leaves that state. */
   #state: 'starting' | 'ready' | 'stopping' | 'failed' = 'starting'
 
-  constructor(options: DevOptions, members: readonly Member[]) {
+  constructor(options: DevOptions) {
     this.#options = options
-    this.#members = members
   }
 
   async run(): Promise<boolean> {
-    for (const signal of ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGHUP']) process.on(signal, () => this.#stop('stopping'))
-    process.on('SIGUSR2', () => this.#restart())
-    for (const member of this.#members) this.#start(member)
-    for (const member of this.#members)
-      while (this.#state === 'starting' && !(member.isListening && (await isReady(member.ports)))) await sleep(POLL_MS)
-    if (this.#state === 'starting') {
-      this.#state = 'ready'
-      console.log(this.#options.isJson ? readyLine(this.#members) : banner(this.#members, this.#options))
+    for (const signal of ['SIGINT', 'SIGTERM', 'SIGQUIT']) process.on(signal, () => this.#stop('stopping'))
+    process.on('SIGUSR2', () => this.#startEnded())
+    process.on('message', (order: Order) => void this.#execute(order))
+    // A parent that sends orders keeps this process alive while no member runs.
+    process.channel?.ref()
+    const { basePort, nodes } = this.#options
+    for (;;) {
+      const free = basePort === 0 ? await freePorts(nodes * PORTS_PER_MEMBER) : []
+      await this.#attempt((index) =>
+        basePort === 0 ? mapPorts((at) => free[at * nodes + index] as number) : portsOf(basePort, index),
+      )
+      // Other clusters respect the reservation of the ports, but another program may not.
+      if ((await areFree(free)) || this.#state !== 'failed') break
+      console.error('Another program has taken a port. Starting again with other ports.')
+      this.#state = 'starting'
     }
-    await this.#ended.promise
-    if (this.#state === 'failed') console.error(FAILED)
+    process.channel?.unref()
+    if (this.#state === 'failed') console.error(basePort === 0 ? FAILED : `${FAILED} ${BESIDE_ANOTHER}`)
     return this.#state === 'stopping'
   }
 
-  #start(member: Member): void {
+  /** Starts all members. Resolves when the cluster has ended. */
+  async #attempt(portsAt: (index: number) => Ports): Promise<void> {
+    if (this.#state !== 'starting') return
+    this.#ended = Promise.withResolvers()
+    this.#members = Array.from({ length: this.#options.nodes }, (_, index): Member => {
+      return { name: `jackdaw-${index}`, ports: portsAt(index), child: null, isListening: false, isOrderedToEnd: false }
+    })
+    await Promise.all(this.#members.map((member) => this.#start(member)))
+    if (this.#state === 'starting') {
+      this.#state = 'ready'
+      const ready = readyMessage(this.#members)
+      console.log(this.#options.isJson ? JSON.stringify(ready) : banner(this.#members, this.#options))
+      tellParent(ready)
+    }
+    await this.#ended.promise
+  }
+
+  /** Starts the member, unless it runs. Resolves with false if it ends before it is ready. */
+  async #start(member: Member): Promise<boolean> {
+    const child = member.child ?? this.#spawn(member)
+    while (member.child === child) {
+      if (member.isListening && (await isReady(member.ports))) return true
+      await sleep(POLL_MS)
+    }
+    return false
+  }
+
+  #spawn(member: Member): ChildProcess {
     const { name, ports } = member
     const { dataDir, isJson, passedOn } = this.#options
     const flags = {
@@ -91,58 +125,81 @@ class DevCluster {
       JACKDAW_LOG_LEVEL: isJson ? 'error' : 'warn',
     }
     const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)
-    member.child = spawn(execPath, [...NODE_FLAGS, MAIN, ...args, ...passedOn], {
+    const child = spawn(execPath, [...NODE_FLAGS, MAIN, ...args, ...passedOn], {
       env: variables,
       stdio: ['ignore', isJson ? STDERR : 'inherit', 'inherit', 'ipc'],
       // The terminal sends Ctrl-C only to this process, which then stops the members.
       detached: true,
     })
-    member.child.on('message', (bound: Ports) => {
+    child.on('message', (bound: Ports) => {
       member.ports = bound
       member.isListening = true
     })
-    member.child.on('exit', (code, signal) => this.#exited(member, signal ?? code))
+    child.on('exit', (code, signal) => this.#exited(member, signal ?? code))
+    member.child = child
+    member.isListening = member.isOrderedToEnd = false
+    return child
   }
 
   #exited(member: Member, cause: string | number | null): void {
     member.child = null
-    if (this.#state !== 'stopping' || cause !== 0) console.error(`${member.name} ended (${cause})`)
+    if (!member.isOrderedToEnd && (this.#state !== 'stopping' || cause !== 0))
+      console.error(`${member.name} ended (${cause})`)
     if (this.#state === 'starting') this.#stop('failed')
+    // A parent that sends orders can also restart the last member.
+    if (this.#state === 'ready' && process.connected) return
     if (this.#members.every(({ child }) => child === null)) this.#ended.resolve()
     else if (this.#state === 'ready') console.error(`To start it again: kill -USR2 ${process.pid}`)
   }
 
-  #restart(): void {
+  #startEnded(): void {
     if (this.#state !== 'ready') return
     for (const member of this.#members.filter(({ child }) => child === null)) {
-      this.#start(member)
+      void this.#start(member).then((isUp) => isUp && console.error(`${member.name} is ready`))
       console.error(`${member.name} restarted with process ID ${member.child?.pid}`)
     }
   }
 
+  async #execute({ id, action, member: index }: Order): Promise<void> {
+    const member = this.#members[index]
+    if (member === undefined) return
+    const { child, name } = member
+    if (child !== null) {
+      // A second SIGTERM would cut a planned stop short.
+      if (action === 'kill' || !child.killed) child.kill(action === 'kill' ? 'SIGKILL' : 'SIGTERM')
+      member.isOrderedToEnd = true
+      await once(child, 'exit')
+    }
+    const isDone = action === 'kill' || (this.#state === 'ready' && (await this.#start(member)))
+    tellParent({ id, error: isDone ? null : `${name} ended before it was ready` })
+  }
+
   #stop(state: 'stopping' | 'failed'): void {
-    if (this.#state === 'stopping' || this.#state === 'failed') return
     this.#state = state
-    for (const { child } of this.#members) child?.kill('SIGTERM')
+    for (const { child } of this.#members) if (child?.killed === false) child.kill('SIGTERM')
+    if (this.#members.every(({ child }) => child === null)) this.#ended.resolve()
   }
 }
 
-async function isReady({ admin }: Ports): Promise<boolean> {
-  const response = await fetch(`http://${HOST}:${admin}/readyz`).catch(() => null)
-  return response?.ok === true
+/** Asks with an agent of its own, because `fetch` and the default agent may use a proxy. */
+function isReady({ admin }: Ports): Promise<boolean> {
+  const options = { agent: new Agent(), signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) }
+  return new Promise((resolve) => {
+    const request = get(`http://${HOST}:${admin}/readyz`, options, (response) => {
+      resolve(response.resume().statusCode === 200)
+    })
+    request.on('error', () => resolve(false))
+  })
 }
 
-async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, HOST))
-  await Promise.all(servers.map((server) => once(server, 'listening')))
-  const ports = servers.map((server) => (server.address() as AddressInfo).port)
-  await Promise.all(servers.map((server) => once(server.close(), 'close')))
-  return ports
+function tellParent(message: Ready | Result): void {
+  // Sending fails only if the parent has ended.
+  process.send?.(message, () => {})
 }
 
-function readyLine(members: readonly Member[]): string {
+function readyMessage(members: readonly Member[]): Ready {
   const described = members.map(({ name, child, ports }) => ({ name, pid: child?.pid, host: HOST, ports }))
-  return JSON.stringify({ ready: true, pid: process.pid, members: described })
+  return { ready: true, pid: process.pid, members: described }
 }
 
 function banner(members: readonly Member[], { dataDir }: DevOptions): string {

@@ -6,9 +6,10 @@
  * comes first.
  */
 import { parseArgs } from 'node:util'
+import type { Ports } from './dev-messages.ts'
 
 /** Of the first member. */
-const DEFAULT_PORTS = {
+const DEFAULT_PORTS: Ports = {
   http: 8080,
   resp: 6379,
   cluster: 6479,
@@ -18,14 +19,15 @@ const DEFAULT_PORTS = {
   peer: 8280,
   admin: 8380,
 }
-export type Ports = Readonly<typeof DEFAULT_PORTS>
+export const PORTS_PER_MEMBER = Object.keys(DEFAULT_PORTS).length
 
 const PORTS_PER_PROTOCOL = 20
-const BLOCK_PORTS = Object.keys(DEFAULT_PORTS).length * PORTS_PER_PROTOCOL
+const BLOCK_PORTS = PORTS_PER_MEMBER * PORTS_PER_PROTOCOL
 const MIN_PORT = 1024
 const MAX_PORT = 65_535
 const MAX_NODES = 15
-const OWN = new Set(['nodes', 'base-port', 'data-dir', 'json'])
+/** `bin/end-with-parent.js` reads `--keep-running`. */
+const OWN = new Set(['nodes', 'base-port', 'data-dir', 'json', 'keep-running'])
 
 export const DEV_HELP = `Usage: jackdaw dev [options]      in a checkout: npm run cluster -- [options]
 
@@ -36,6 +38,7 @@ export const DEV_HELP = `Usage: jackdaw dev [options]      in a checkout: npm ru
   --data-dir DIR   each member keeps its entries in a folder of DIR; empty: memory only
                    (default: data/N-nodes, or data/N-nodes-store)
   --json           when all members are ready, print their addresses as the only line on stdout
+  --keep-running   do not stop when the terminal or the process that started this one ends
 
 Other options, except ports, are passed to every member. "jackdaw start -h" lists the common ones.`
 
@@ -73,6 +76,7 @@ export function readDevOptions(args: readonly string[], env: NodeJS.ProcessEnv):
     values['data-dir'] ?? env['JACKDAW_DATA_DIR'] ?? `data/${nodes}-nodes${values.profile === 'store' ? '-store' : ''}`
   if (typeof dataDir !== 'string' || dataDir.startsWith('--'))
     throw new RangeError('--data-dir needs a folder. For memory only, write --data-dir=')
+  if (typeof values['keep-running'] === 'string') throw new RangeError('--keep-running takes no value')
   return {
     wantsHelp: values.help === true,
     nodes,
@@ -87,12 +91,14 @@ export function readDevOptions(args: readonly string[], env: NodeJS.ProcessEnv):
   }
 }
 
-/** Returns the ports of the member with this index. With the base port 0, all are 0. */
+/** Returns the ports of the member with this index, for a base port other than 0. */
 export function portsOf(basePort: number, index: number): Ports {
-  const entries = Object.entries(DEFAULT_PORTS).map(([protocol, usual], at) => {
-    const first = basePort === DEFAULT_PORTS.http ? usual : basePort + at * PORTS_PER_PROTOCOL
-    return [protocol, basePort === 0 ? 0 : first + index]
-  })
+  return mapPorts((at, usual) => index + (basePort === DEFAULT_PORTS.http ? usual : basePort + at * PORTS_PER_PROTOCOL))
+}
+
+/** Calls `portOf` for each protocol, with its position and its usual port. */
+export function mapPorts(portOf: (at: number, usual: number) => number): Ports {
+  const entries = Object.entries(DEFAULT_PORTS).map(([protocol, usual], at) => [protocol, portOf(at, usual)])
   return Object.fromEntries(entries)
 }
 
