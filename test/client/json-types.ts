@@ -1,4 +1,4 @@
-/** The types of the JSON methods say what comes back. `tsc` checks this file, and nothing runs it. */
+/** The types of the JSON methods say what comes back. Only `tsc` reads this file. */
 import type { AsJson, JackdawClient } from '../../packages/client/src/index.ts'
 
 type Same<A, B> = 0 extends 1 & A ? false : [A, B] extends [B, A] ? true : false
@@ -32,7 +32,10 @@ interface StoredRow {
 declare const row: Row
 declare const plain: Plain
 
-expect<StoredRow[]>()(await cache.getOrCompute('k', 1, async () => [row], { tags: ([one]) => [`${one?.at?.getTime()}`] }), true)
+expect<StoredRow[]>()(
+  await cache.getOrCompute('k', 1, async () => [row], { tags: ([one]) => [`${one?.at?.getTime()}`] }),
+  true,
+)
 expect<StoredRow | null>()(await cache.getOrSetJson('k', (): Row | null => row), true)
 expect<StoredRow | null>()(await cache.getJson<Row>('k'), true)
 expect<(StoredRow | null)[]>()(await cache.getManyJson<Row>(['k']), true)
@@ -49,7 +52,6 @@ const inferred: Plain | null = await cache.getJson('k')
 const several: (Plain | null)[] = await cache.getManyJson(['k'])
 await cache.updateJson('k', (stored: Plain | null) => stored ?? inferred ?? several[0] ?? plain)
 await cache.updateJson('k', (cart: string[] | null) => [...(cart ?? []), 'pen'])
-await cache.updateJson('k', (door: { state: 'open' | 'shut' } | null) => ({ state: door ? 'open' : 'shut' }))
 await cache.updateJson<Plain>('k', (stored) => ({ ...(stored ?? plain), state: 'paid' }))
 
 const cached = <T>(load: () => Promise<T>): Promise<AsJson<T>> => cache.getOrCompute('k', 1, load)

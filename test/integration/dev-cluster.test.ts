@@ -114,7 +114,15 @@ async function readyLine(stdout: Readable): Promise<Ready> {
 
 test('it says why it ends with the shell that started it, and outlives that shell with --keep-running', async () => {
   const step = async (...flags: string[]) => {
-    const shell = spawn('sh', ['-c', '"$@" & read line', 'sh', process.execPath, ...ON_FREE_PORTS, '--nodes=1', ...flags])
+    const shell = spawn('sh', [
+      '-c',
+      '"$@" & read line',
+      'sh',
+      process.execPath,
+      ...ON_FREE_PORTS,
+      '--nodes=1',
+      ...flags,
+    ])
     return { shell, said: text(shell.stderr), ready: await readyLine(shell.stdout) }
   }
   const [kept, usual] = await Promise.all([step('--keep-running'), step()])

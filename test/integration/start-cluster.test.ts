@@ -13,7 +13,8 @@ const test = suite('startCluster')
 
 const SOURCE = import.meta.resolve('../../src/cli/dev/start-cluster.ts')
 
-const portsOf = ({ members }: Pick<Cluster, 'members'>): number[] => members.flatMap(({ ports }) => Object.values(ports))
+const portsOf = ({ members }: Pick<Cluster, 'members'>): number[] =>
+  members.flatMap(({ ports }) => Object.values(ports))
 const write = ({ url }: Member): Promise<Response> => fetch(`${url}/set`, { method: 'POST', body: '{"k":"v"}' })
 const read = async ({ url }: Member): Promise<unknown> => (await fetch(`${url}/get/k`)).json()
 const errorOf = (call: Promise<unknown>): Promise<string> => call.then(() => 'no error', String)

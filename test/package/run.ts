@@ -210,8 +210,7 @@ const checks: Record<string, () => Promise<void>> = {
 }
 for (const [index, user] of users.entries()) {
   checks[`the tarball runs on Node.js ${VERSIONS[index]}`] = () => useProject(user, tarball)
-  if (IS_FULL)
-    checks[`the Git URL runs on Node.js ${VERSIONS[index]}`] = () => useProject(user, `git+file://${source}`)
+  if (IS_FULL) checks[`the Git URL runs on Node.js ${VERSIONS[index]}`] = () => useProject(user, `git+file://${source}`)
 }
 if (IS_FULL) {
   checks['tests run with npm'] = async () => useVitest(modern, 'npm install --save-dev', 'npx --no --')

@@ -218,7 +218,11 @@ export class JackdawClient {
    * @example
    * console.log(await cache.updateJson('cart:7', (cart) => [...(cart ?? []), 'pen'])) // [ 'pen' ]
    */
-  async updateJson<T>(key: Key, change: (value: AsJson<T> | null) => T | Promise<T>, options: WriteOptions = {}): Promise<T> {
+  async updateJson<T>(
+    key: Key,
+    change: (value: AsJson<T> | null) => T | Promise<T>,
+    options: WriteOptions = {},
+  ): Promise<T> {
     const { ttlMs, tags, ...call } = checkObject(options)
     const expiry = expiryWords(ttlMs)
     const tagged = tags === undefined ? ['KEEPTAGS'] : tagWords(tags)

@@ -29,7 +29,7 @@ export type AsJson<T> = unknown extends T
             : { [K in keyof T as KeptKey<K, T[K]>]: AsProperty<T[K]> }
 
 type AsItem<T> = T extends Omitted ? null : AsJson<T>
-type AsProperty<T> = T extends Omitted ? undefined : AsJson<T>
+type AsProperty<T> = T extends undefined ? T : T extends Omitted ? undefined : AsJson<T>
 type KeptKey<K, T> = K extends symbol ? never : unknown extends T ? K : [T] extends [Omitted] ? never : K
 
 /**

@@ -144,7 +144,8 @@ export class Loads {
     }
     const isMissing = (value: Buffer): boolean => missingTtlMs !== undefined && value.equals(NULL)
     const command = (value: Buffer): Command | null => {
-      if (!(tagged instanceof Error)) return [name, key, value, ...(isMissing(value) ? missingExpiry : expiry), ...tagged]
+      if (!(tagged instanceof Error))
+        return [name, key, value, ...(isMissing(value) ? missingExpiry : expiry), ...tagged]
       this.#sender.reportUnsent(name, tagged)
       return null
     }

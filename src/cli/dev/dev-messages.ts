@@ -1,4 +1,4 @@
-/** What `jackdaw dev` exchanges with `startCluster` over the IPC channel between their processes. */
+/** The messages on the IPC channel between `jackdaw dev` and `startCluster`. */
 
 export interface Ports {
   readonly http: number
