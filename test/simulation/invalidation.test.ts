@@ -10,6 +10,7 @@ import { Op } from '../../src/cache/operation.ts'
 import { tagList } from '../../src/model/tags.ts'
 import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
 import { operationOf, setOf } from '../support/operations.ts'
+import { PipelineScene } from '../support/pipeline-scene.ts'
 
 const test = suite('simulation: invalidation')
 
@@ -267,6 +268,20 @@ test('tag: observers hear of each key once, or get a reset if the members take t
     assert.is(told.filter((key) => key === 'reset').length, 1)
   }
   run.close()
+})
+
+test('tag: a key that comes from another database is subject only to later invalidations', () => {
+  for (const move of ['MOVE k 1', 'COPY k k DB 1']) {
+    const scene = new PipelineScene('cache')
+    const ask = (...commands: string[]) => scene.ask(scene.connect(scene.membersFor('k')[1]), commands).at(-1)
+    ask('SET k v TAGS 1 t')
+    ask('SELECT 1', 'INVALIDATE TAG t')
+    assert.is(ask(move), ':1')
+    assert.is(ask('SELECT 1', 'GET k'), '$1 v')
+    ask('SELECT 1', 'INVALIDATE TAG t')
+    assert.is(ask('SELECT 1', 'EXISTS k'), ':0')
+    scene.run.close()
+  }
 })
 
 test('a store that has just lost its majority does not confirm an invalidation, unlike after one crash', () => {

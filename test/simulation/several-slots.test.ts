@@ -4,6 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { MAX_LOCKED_KEYS } from '../../src/cache/options.ts'
 import { AFTER_REFUSAL } from '../../src/commands/execute/limit-errors.ts'
+import { MAX_BACKLOG_BYTES } from '../../src/replication/options.ts'
 import type { Command } from '../support/simulated-connection.ts'
 import { multi, numbersOf, TransactionScene } from '../support/transaction-scene.ts'
 
@@ -34,6 +35,19 @@ test('a command that a limit refuses stops the later writes to other slots', () 
       assert.ok(reply.startsWith('*3 -OVERLIMIT') && reply.endsWith(`-${AFTER_REFUSAL} :1`), reply)
     }
   }
+  scene.run.close()
+})
+
+test('a full backlog refuses no part of a transaction whose other parts are executed', () => {
+  const limits = { maxKeyBytes: 100, maxValueBytes: 20e6 }
+  const scene = new TransactionScene('cache', 1, { maxMemoryBytes: 200e6, limits })
+  const [via, first, second] = scene.members
+  const [inbox, text] = [scene.keyAt(first, 'inbox'), scene.keyAt(second, 'text')]
+  scene.last(via, `RPUSH ${inbox} item`, `SETRANGE ${text} 15000000 x`)
+  const copies = range(Math.ceil(MAX_BACKLOG_BYTES / 15e6) + 1).map(() => `COPY ${text} {${text}}copy REPLACE`)
+  const reply = scene.last(via, ...multi(...copies, `LPOP ${inbox}`))
+  assert.is(reply, `*${copies.length + 1} ${':1 '.repeat(copies.length)}$4 item`)
+  scene.run.untilAgreed()
   scene.run.close()
 })
 

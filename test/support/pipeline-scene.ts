@@ -34,8 +34,8 @@ export function memoryOf({ node, clock }: Instance, totalBytes: number = 2 ** 26
 export class PipelineScene {
   readonly run: Cluster
 
-  constructor(profile: Profile, seed: number = 1) {
-    this.run = cluster({ nodes: 3, seed, ...PROFILES[profile] })
+  constructor(profile: Profile, seed: number = 1, node = {}) {
+    this.run = cluster({ nodes: 3, seed, ...PROFILES[profile], node: { ...PROFILES[profile].node, ...node } })
     this.run.watcher = { started: commandsOf, ended: () => {} }
     this.run.startAll()
     this.run.untilReady()

@@ -9,6 +9,7 @@ import { Entry } from '../../model/entry.ts'
 import { EVENT_NEW_KEY, EventCode } from '../../model/key-event.ts'
 import { giveAway, OWN_BUFFER_BYTES } from '../../model/own-buffer.ts'
 import { slotOf } from '../../model/slot.ts'
+import { databaseOf } from '../../model/stored-key.ts'
 import type { Store } from '../../store/index.ts'
 import { Condition, Flag, Op, type Operation, type Outcome } from '../operation.ts'
 import type { KeyState } from './key-state.ts'
@@ -70,6 +71,9 @@ export class KeyCopies {
       entry.event =
         (isRename ? EventCode.RenameTo : isMove ? EventCode.MoveTo : EventCode.CopyTo) + (taken ? 0 : EVENT_NEW_KEY)
       entry.setKey(target).setValue(source.value, source.valueStart, source.valueEnd).copyTags(source)
+      // Each database has its own tags, so earlier invalidations there do not concern this value.
+      if (entry.tagsLength > 0 && databaseOf(target, 0) !== databaseOf(key, keyStart))
+        this.#writer.stampTags(operation, entry)
       const replaced = this.#store.peek(target, 0, target.length, other) ? other : null
       // The target can be written locally: the caller has checked that both keys are in one slot,
       // or that this member is the primary of both slots.

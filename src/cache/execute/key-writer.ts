@@ -129,7 +129,7 @@ export class KeyWriter {
     entry.setKey(operation.key, operation.keyStart, operation.keyEnd)
     const isSet = operation.code === Op.Set
     entry.tagsLength = 0
-    if (isSet && operation.tagsLength > 0) this.#stampTags(operation, entry.copyTags(operation))
+    if (isSet && operation.tagsLength > 0) this.stampTags(operation, entry.copyTags(operation))
     else if (state.live && state.found.tagsLength > 0 && (!isSet || (operation.flags & Flag.KeepTags) !== 0))
       entry.copyTags(state.found)
     if (!this.put(operation, entry, state.stored, state.slot, state.handle, delta))
@@ -146,7 +146,7 @@ export class KeyWriter {
    * invalidation has this or a later timestamp. A value that was computed under a stampede lease
    * gets the lease's timestamp, so that an invalidation during the computation hides the value too.
    */
-  #stampTags(operation: Operation, entry: Entry): void {
+  stampTags(operation: Operation, entry: Entry): void {
     if (operation.condition === Condition.IfLease) {
       setTagStamp(entry, operation)
       return

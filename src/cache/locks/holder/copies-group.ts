@@ -305,7 +305,7 @@ function bytesOf(writes: readonly LockedWrite[]): number {
 function tooSlow(): CacheError {
   return new CacheError(
     'TRY_AGAIN',
-    `keys of several slots are locked for ${LOCK_MS} ms, which was too short: nothing was written. ${LARGE_VALUES}`,
+    `the request took so long that it lost its locks: nothing was written. ${LARGE_VALUES}`,
   )
 }
 
