@@ -34,10 +34,12 @@ for (const [page, shell] of [
     const cwd = checkout()
     const [ip = '', ...bash] = [...network.on(0), 'bash', '-c']
     let stop = async (): Promise<void> => {}
+    let said = ''
     try {
       for (const block of blocks) {
         const server = SERVER.exec(block.commands)?.[0]
-        const script = checkedScript(block, findProgram(shell) as string)
+        const commands = block.commands.replace(/\bPID$/m, /jackdaw-1 (\d+)/.exec(said)?.[1] ?? 'PID')
+        const script = checkedScript({ ...block, commands }, findProgram(shell) as string)
         if (server === undefined) await promisify(execFile)(ip, [...bash, script], { cwd })
         else {
           await stop()
@@ -47,7 +49,7 @@ for (const [page, shell] of [
             if (child.exitCode === null) process.kill(-(child.pid as number), 'SIGINT')
             await closed
           }
-          let said = ''
+          said = ''
           for (const output of [child.stdout, child.stderr]) output.on('data', (chunk) => (said += chunk))
           await until(() => /\bready\b/.test(said), `${server} to be ready`)
         }
