@@ -17,8 +17,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: jackdaw-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: jackdaw-0.9.0
 spec:
   maxUnavailable: 1
   # Pods that are not ready can always be evicted, so that they do not block a drain.
@@ -37,8 +37,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw-secrets
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: jackdaw-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: jackdaw-0.9.0
 automountServiceAccountToken: false
 ---
 # Source: jackdaw/templates/serviceaccount.yaml
@@ -50,8 +50,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: jackdaw-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: jackdaw-0.9.0
 # The StatefulSet mounts the token itself. Other pods with this account do not get one by default.
 automountServiceAccountToken: false
 ---
@@ -64,8 +64,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: jackdaw-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: jackdaw-0.9.0
 rules:
   # Discovery reads the pods of the StatefulSet and their expected number.
   - apiGroups: [""]
@@ -84,8 +84,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw-secrets
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: jackdaw-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: jackdaw-0.9.0
 rules:
   # A secret can be made to contain the token of any account. So this account can read none.
   - apiGroups: [""]
@@ -101,8 +101,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: jackdaw-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: jackdaw-0.9.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -121,8 +121,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw-secrets
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: jackdaw-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: jackdaw-0.9.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -142,8 +142,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: jackdaw-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: jackdaw-0.9.0
   annotations:
     traefik.ingress.kubernetes.io/service.serversscheme: h2c
 spec:
@@ -169,8 +169,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: jackdaw-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: jackdaw-0.9.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -204,8 +204,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: jackdaw-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: jackdaw-0.9.0
 spec:
   type: ClusterIP
   selector:
@@ -239,8 +239,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw-secrets
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: jackdaw-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: jackdaw-0.9.0
 spec:
   revisionHistoryLimit: 0
   selector:
@@ -386,8 +386,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: jackdaw-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: jackdaw-0.9.0
   annotations:
     jackdaw/unsharded-databases: none
 spec:
@@ -593,8 +593,8 @@ metadata:
     app.kubernetes.io/instance: jackdaw
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: jackdaw
-    app.kubernetes.io/version: 0.8.0
-    helm.sh/chart: jackdaw-0.8.0
+    app.kubernetes.io/version: 0.9.0
+    helm.sh/chart: jackdaw-0.9.0
 spec:
   rules:
     - http:

@@ -2,8 +2,8 @@ apiVersion: v2
 name: jackdaw
 description: A Kubernetes-native replicated in-memory cache where any pod serves any key
 type: application
-version: 0.8.0
-appVersion: 0.8.0
+version: 0.9.0
+appVersion: 0.9.0
 kubeVersion: ">=1.27.0-0"
 keywords: [cache, in-memory, key-value, replication, redis, grpc]
 # The bird, in the address itself: a chart that is installed from a folder has no other place for it.

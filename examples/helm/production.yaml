@@ -8,7 +8,7 @@
 profile: cache
 image:
   repository: registry.example.com/jackdaw
-  tag: 0.8.0
+  tag: 0.9.0
 resources:
   limits:
     memory: 2Gi
