@@ -53,7 +53,7 @@ class User {
     const inherited = Object.entries(process.env).filter(
       ([name]) => !/^(npm_(?!config_registry)|XDG_|NODE$|INIT_CWD)/i.test(name),
     )
-    const own = join(home, ['node', version, ...tools].join('-'))
+    const own = join(home, ['node', version, ...tools].join('-').replaceAll('/', '-'))
     const path = [`${own}/bin`, `${own}/package/bin`, dirname(findProgram('npm') ?? ''), '/usr/bin', '/bin']
     const registry = execFileSync('npm', ['config', 'get', 'registry'], { encoding: 'utf8', cwd: home }).trim()
     this.env = {
