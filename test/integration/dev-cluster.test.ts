@@ -113,30 +113,24 @@ async function readyLine(stdout: Readable): Promise<Ready> {
 }
 
 test('it says why it ends with the shell that started it, and outlives that shell with --keep-running', async () => {
-  const step = async (...flags: string[]) => {
-    const shell = spawn('sh', [
-      '-c',
-      '"$@" & read line',
-      'sh',
-      process.execPath,
-      ...ON_FREE_PORTS,
-      '--nodes=1',
-      ...flags,
-    ])
-    return { shell, said: text(shell.stderr), ready: await readyLine(shell.stdout) }
-  }
-  const [kept, usual] = await Promise.all([step('--keep-running'), step()])
+  const step = (...flags: string[]) =>
+    spawn('sh', ['-c', '"$@" & wait', 'sh', process.execPath, ...ON_FREE_PORTS, '--nodes=1', ...flags])
+  const kept = step('--keep-running')
+  const keptSaid = text(kept.stderr)
+  const { pid, members } = await readyLine(kept.stdout)
   try {
-    kept.shell.kill('SIGKILL')
-    await once(kept.shell, 'exit')
-    process.kill(kept.ready.pid, 'SIGHUP')
-    usual.shell.kill('SIGKILL')
-    assert.match(await usual.said, 'add --keep-running')
-    assert.ok((await fetch(`http://127.0.0.1:${kept.ready.members[0]?.ports.admin}/readyz`)).ok)
+    kept.kill('SIGKILL')
+    process.kill(pid, 'SIGHUP')
+    const usual = step()
+    await readyLine(usual.stdout)
+    const said = text(usual.stderr)
+    usual.kill('SIGKILL')
+    assert.match(await said, 'add --keep-running')
+    assert.ok((await fetch(`http://127.0.0.1:${members[0]?.ports.admin}/readyz`)).ok)
   } finally {
-    process.kill(kept.ready.pid)
+    process.kill(pid)
   }
-  assert.is(await kept.said, '')
+  assert.is(await keptSaid, '')
 })
 
 test('it does not ask a proxy whether its members are ready', async () => {
