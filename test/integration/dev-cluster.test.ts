@@ -136,7 +136,10 @@ test('it says why it ends with the shell that started it, and outlives that shel
 test('it does not ask a proxy whether its members are ready', async () => {
   const [port] = await freePorts(1)
   const env = { ...process.env, NODE_USE_ENV_PROXY: '1', http_proxy: `http://127.0.0.1:${port}`, no_proxy: 'localhost' }
-  const proxy = createServer(() => child.kill()).listen(port, '127.0.0.1')
+  const proxy = createServer((socket) => {
+    socket.destroy()
+    child.kill()
+  }).listen(port, '127.0.0.1')
   const child = spawn(process.execPath, [...ON_FREE_PORTS, '--nodes=2'], { env, stdio: ['ignore', 'pipe', 'ignore'] })
   try {
     await readyLine(child.stdout)
