@@ -47,7 +47,8 @@ const OVERLOAD_PAUSE_MS = 10_000
  * those that it has taken over without their data, and those that it has transferred to others.
  */
 export interface SlotCounters {
-  readonly failedOver: number
+  /** By the name of the previous primary. */
+  readonly failedOver: ReadonlyMap<string, number>
   readonly lost: number
   readonly transferred: number
 }
@@ -106,7 +107,7 @@ export class Monitor {
   #clusterInfoVersion = ''
   #ready = false
   #isPrimary = false
-  #slots: SlotCounters = { failedOver: 0, lost: 0, transferred: 0 }
+  #slots: SlotCounters = { failedOver: new Map(), lost: 0, transferred: 0 }
   #evicted = 0
   #evictedMs = Number.NEGATIVE_INFINITY
   /** The cluster time at which this member was last overloaded. `null` once that has ended. */
@@ -154,6 +155,7 @@ export class Monitor {
             respPort,
             ranges,
             figures,
+            records: this.#events.records,
             profile,
             isSharded,
             replicas,
@@ -199,7 +201,9 @@ export class Monitor {
         if (body !== null) {
           const { yours, ...figures } = MONITOR_RESPONSE.decode(body)
           this.#history.restore(yours)
-          this.#others.set(name, { ...figures, samples: [...known, ...figures.samples].slice(-KEPT_SAMPLES) })
+          this.#events.merge(figures.events)
+          const samples = [...known, ...figures.samples].slice(-KEPT_SAMPLES)
+          this.#others.set(name, { ...figures, events: [], samples })
         }
         if (--open === 0) done()
       })
@@ -262,9 +266,11 @@ export class Monitor {
     const last = this.#slots
     const now = slots()
     this.#slots = now
-    const took = now.failedOver - last.failedOver
+    for (const [previous, total] of now.failedOver) {
+      const took = total - (last.failedOver.get(previous) ?? 0)
+      if (took > 0) this.#events.add('took-over', topology.self, nowMs(), took, previous)
+    }
     const gave = now.transferred - last.transferred
-    if (took > 0) this.#events.add('took-over', topology.self, nowMs(), took)
     if (now.lost > last.lost) this.#events.add('lost', topology.self, nowMs(), now.lost - last.lost)
     if (gave > 0) this.#events.add('transferred', topology.self, nowMs(), gave)
     const wasPrimary = this.#isPrimary

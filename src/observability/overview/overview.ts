@@ -19,6 +19,8 @@ export interface OverviewInput {
   readonly ranges: readonly SlotRange[]
   /** The monitoring figures that each member has reported, by member name. */
   readonly figures: ReadonlyMap<string, MemberFigures>
+  /** The events of all members, oldest first. */
+  readonly records: readonly EventRecord[]
   /** The number of replicas that each slot should have. */
   readonly replicas: number
   readonly maxStaleMs: number
@@ -48,7 +50,7 @@ const ESTIMATE_AFTER_SHARE = 0.25
 export function overviewOf(input: OverviewInput): Overview {
   const { report, respPort, ranges, figures, replicas, maxStaleMs, nowMs, afterStep, isSharded, primaryService } = input
   const samples = [...figures.values()].flatMap((member) => member.samples)
-  const records = [...figures.values()].flatMap(({ events }) => events)
+  const { records } = input
   // Take the members' current figures from the second newest sampling interval, as the charts do,
   // because some members may not have taken the newest sample yet.
   const step = samples.reduce((latest, [at]) => Math.max(latest, at), 0) - 1

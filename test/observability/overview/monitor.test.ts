@@ -47,8 +47,8 @@ function monitorOf(members: Cluster, name: string, parts: Partial<MonitorParts> 
     isOverloaded: () => false,
     counters: () => countersOf(node),
     slots: () => {
-      const { failedOverTotal, movedTotal, slotsLostTotal } = node.stats().replication
-      return { failedOver: failedOverTotal, transferred: movedTotal, lost: slotsLostTotal }
+      const { movedTotal, slotsLostTotal } = node.stats().replication
+      return { failedOver: node.failedOverFrom, transferred: movedTotal, lost: slotsLostTotal }
     },
     ...parts,
   })
@@ -157,6 +157,50 @@ test('the verdict and the events follow a failure and the return of the member',
   // The new process has its earlier history again.
   assert.equal(seen(last).samples[last]?.[0], healthy.samples[last]?.[0])
   for (const monitor of monitors.values()) monitor.close()
+  members.close()
+})
+
+/** Returns the overview of `monitor`, and lets the time pass that it needs. */
+function overviewFrom(members: Cluster, monitor: Monitor): Overview {
+  const seen: Overview[] = []
+  monitor.overview(0, (overview) => seen.push(overview))
+  members.runUntil(() => seen.length > 0, 3000, 'the overview')
+  return seen[0] as Overview
+}
+
+test('if two members fail together, the events give the slots of each', () => {
+  const members = cluster({ nodes: 3, seed: 5 })
+  members.startAll()
+  members.untilReady()
+  const monitor = monitorOf(members, 'jackdaw-0')
+  members.clock.advance(11_000)
+  const others = overviewFrom(members, monitor).members.slice(1)
+  for (const { name } of others) members.kill(name, true)
+  members.clock.advance(30_000)
+  const texts = textsOf(overviewFrom(members, monitor))
+  for (const { name, slots } of others) assert.match(texts, `took over ${slots} slots of ${name} `)
+  members.close()
+})
+
+test('an event stays as it is while every member is replaced', () => {
+  const members = cluster({ nodes: 3, seed: 5 })
+  members.startAll()
+  members.untilReady()
+  const monitors = new Map([...members.instances.keys()].map((name) => [name, monitorOf(members, name)]))
+  let past: string[] = []
+  for (const [name, monitor] of [...monitors]) {
+    monitor.close()
+    members.kill(name, true)
+    members.clock.advance(11_000)
+    members.start(name)
+    const successor = monitorOf(members, name)
+    members.untilReady()
+    members.clock.advance(15_000)
+    const events = textsOf(overviewFrom(members, successor)).split('\n')
+    assert.equal(events.slice(events.length - past.length), past)
+    past = events
+  }
+  assert.is(past.filter((text) => text.includes('took over')).length, 3)
   members.close()
 })
 
