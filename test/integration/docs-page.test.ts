@@ -92,6 +92,13 @@ test('every route for clients is listed, and Execute sends the form and shows th
   assert.equal(browser.complaints, [])
 })
 
+test('a response keeps its digits, and the order of its properties', async ({ browser, port }) => {
+  const json = '{"id":12345678901234567890,"f":1.10,"2":["\\"[,:",{}],"1":[]}'
+  await execute(browser, 'pairs-setPairs', { body: `{"exact":${json}}` })
+  assert.is((await call(port, '/get/exact')).text, json)
+  assert.equal(await execute(browser, 'pairs-getValue', { key: 'exact' }), ['200', json])
+})
+
 test('an error of the server is shown', async ({ browser }) => {
   const [status, body] = await execute(browser, 'texts-getBytes', { key: 'text' })
   assert.equal([status, JSON.parse(body).error.code], ['404', 'key_not_found'])

@@ -59,8 +59,30 @@ const PAGE = `<!doctype html>
  * The script that starts Swagger UI. It hides the HEAD operations and the login forms, because the
  * browser itself asks for a password. `validatorUrl: null` stops Swagger UI from sending the
  * document to an external service.
+ *
+ * Swagger UI indents a response by parsing it, which rounds numbers and reorders properties. The
+ * plugin `exactJson` changes only the white space.
  */
-const START = `fetch('openapi.json').then((response) => response.json()).then((spec) => {
+const START = String.raw`function indented(json) {
+  let depth = 0
+  const line = (change) => '\n' + '  '.repeat((depth = Math.max(0, depth + change)))
+  return json.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|[[{]\s*[\]}]|[[\]{},:]|\s+/g, (token) => {
+    if (token === '[' || token === '{') return token + line(1)
+    if (token === ']' || token === '}') return line(-1) + token
+    return token === ',' ? token + line(0) : token === ':' ? ': ' : token.trim()
+  })
+}
+const exactJson = {
+  wrapComponents: {
+    responseBody: (Original, { React }) => (props) => {
+      if (!/json/.test(props.contentType) || typeof props.content !== 'string') return React.createElement(Original, props)
+      const options = { language: 'json', downloadable: true, fileName: 'response.json', canCopy: true }
+      const code = React.createElement(props.getComponent('HighlightCode', true), options, indented(props.content))
+      return React.createElement('div', null, React.createElement('h5', null, 'Response body'), code)
+    },
+  },
+}
+fetch('openapi.json').then((response) => response.json()).then((spec) => {
   spec.servers = [{ url: new URL('.', location).href }]
   delete spec.components.securitySchemes
   const ofWebPages = ['console', 'documents']
@@ -74,6 +96,7 @@ const START = `fetch('openapi.json').then((response) => response.json()).then((s
     spec,
     dom_id: '#swagger-ui',
     presets: [SwaggerUIBundle.presets.apis],
+    plugins: [exactJson],
     deepLinking: true,
     tryItOutEnabled: true,
     displayRequestDuration: true,
