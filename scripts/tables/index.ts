@@ -167,21 +167,23 @@ function commandRows({ name, syntax, summary, action }: CommandRow): string[][] 
 
 function routes(): string {
   const rows = ALL_ROUTES.flatMap(({ path, methods }) =>
-    [...methods.values()].map((route) => {
-      const responses = route.responses.map(({ status, description }) => `${status}: ${description}`).join(' ')
-      const parameters = route.parameters.map(({ name }) => code(name)).join(', ')
-      return [
-        code(`${route.method} ${path}`),
-        route.summary,
-        parameters,
-        route.permission === EACH_COMMAND
-          ? 'that of each command'
-          : route.permission === null
-            ? ''
-            : code(route.permission),
-        responses,
-      ]
-    }),
+    [...methods.values()]
+      .filter(({ isUnlisted }) => !isUnlisted)
+      .map((route) => {
+        const responses = route.responses.map(({ status, description }) => `${status}: ${description}`).join(' ')
+        const parameters = route.parameters.map(({ name }) => code(name)).join(', ')
+        return [
+          code(`${route.method} ${path}`),
+          route.summary,
+          parameters,
+          route.permission === EACH_COMMAND
+            ? 'that of each command'
+            : route.permission === null
+              ? ''
+              : code(route.permission),
+          responses,
+        ]
+      }),
   )
   // Routes with the same description share a row.
   const merged = [...Map.groupBy(rows, (row) => row.slice(1).join('|')).values()].map((same) => [

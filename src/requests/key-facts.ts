@@ -25,6 +25,8 @@ export interface KeyList {
   readonly cursor: string | null
   /** Whether the user may change any of these keys. */
   readonly mayWrite: boolean
+  /** Whether the user may write some key, which need not match the search. */
+  readonly mayCreate: boolean
   /**
    * The number of keys in each database. Set only on the first page, if the user may read all keys.
    */

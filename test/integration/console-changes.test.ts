@@ -20,6 +20,7 @@ import { until } from '../support/until.ts'
 const test = skipIf(NO_BROWSER, suite('integration: console changes'))
 
 const EDIT = '.head > .actions > .btn:first-child'
+const SET_TTL = '.head > .actions > .btn:nth-last-of-type(2)'
 const SAVE = '.head > .actions > .main'
 
 let member: LoneMember
@@ -27,6 +28,8 @@ let browser: Browser
 let proxy: Server
 /** If set, the proxy calls it instead of passing on the response to a change. */
 let spoil: ((response: ServerResponse) => void) | null = null
+/** The proxy holds the response to a change until this promise is resolved. */
+let held = Promise.resolve()
 
 const stored = async (key: string): Promise<string> => (await call(member.ports.http, `/v1/${key}`)).text
 const text = async (selector: string): Promise<string> => (await browser.texts(selector)).join()
@@ -40,6 +43,7 @@ async function put(key: string, body: string, type = 'text/plain'): Promise<void
 
 async function openKey(prefix: string): Promise<void> {
   browser.agrees = true
+  held = Promise.resolve()
   await browser.open('about:blank')
   await browser.open(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}/console#keys/${prefix}`)
   await browser.click('.list div')
@@ -52,14 +56,64 @@ async function edit(value: string): Promise<void> {
 }
 
 async function setTtl(ttl: string): Promise<void> {
-  await browser.click('.head > .actions > .btn:nth-last-of-type(2)')
+  await browser.until('document.querySelector("dialog[open]") === null')
+  await browser.click(SET_TTL)
+  await appears('dialog[open]')
   await browser.type('[name=ttl]', ttl)
   await browser.press('Enter')
 }
 
 async function remove(): Promise<void> {
+  await browser.until('document.querySelector("dialog[open]") === null')
   await browser.click('.head > .actions > .danger')
   await browser.click('dialog[open] .main')
+}
+
+/** Holds the responses to changes, and returns the function that releases them. */
+function holdResponses(): () => void {
+  const { promise, resolve } = Promise.withResolvers<void>()
+  held = promise
+  return resolve
+}
+
+/** Breaks the connection after the next change was executed, so that the browser repeats it. */
+function cutOnce(): void {
+  spoil = (response) => {
+    spoil = null
+    response.destroy()
+  }
+}
+
+async function create(key: string, type: string, value: string): Promise<void> {
+  await browser.click('.new')
+  await appears('dialog[open]')
+  await browser.type('[name=key]', key)
+  await browser.evaluate(`document.querySelector('[name=type]').value = '${type}'`)
+  await browser.type('[name=value]', value)
+  await browser.click('dialog[open] .main')
+}
+
+async function fill(prefix: string, count: number): Promise<void> {
+  const pairs = Object.fromEntries(Array.from({ length: count }, (_, i) => [prefix + i, i]))
+  await setPairs(`http://127.0.0.1:${member.ports.http}`, pairs)
+}
+
+async function search(prefix: string): Promise<string[]> {
+  return JSON.parse((await call(member.ports.http, `/search?prefix=${prefix}`)).text)
+}
+
+/** Opens the dialog of Delete all, and returns the label of its button. */
+async function askToDeleteAll(): Promise<string> {
+  await browser.click('.found > .danger')
+  await appears('dialog[open] li')
+  return text('dialog[open] .main')
+}
+
+/** Confirms the open dialog, and waits until the page shows the new list. */
+async function confirmDeletion(keysLeft: number): Promise<void> {
+  await browser.click('dialog[open] .main')
+  await browser.until('document.querySelector("dialog[open]") === null')
+  await browser.until(`document.querySelectorAll(".list div").length <= ${keysLeft}`)
 }
 
 test.before(async () => {
@@ -69,7 +123,9 @@ test.before(async () => {
     const { method, url: path, headers } = incoming
     const forwarded = request({ host: '127.0.0.1', port: member.ports.http, method, path, headers }, (response) => {
       if (spoil === null || method === 'GET') {
-        response.pipe(outgoing.writeHead(response.statusCode as number, response.headers))
+        const pass = (): unknown => response.pipe(outgoing.writeHead(response.statusCode as number, response.headers))
+        if (method === 'GET') pass()
+        else void held.then(pass)
       } else {
         response.resume()
         spoil(outgoing)
@@ -116,6 +172,26 @@ test('a login prompt outlasts every timeout, also after the password has changed
   }
 })
 
+test('the overview returns after a cancelled login prompt and a later login', async () => {
+  const own = await Browser.start()
+  const closed = await startLoneMember({ env: { JACKDAW_PASSWORD: 'secret' } })
+  try {
+    const prompts = await own.holdLogins()
+    await own.open(`http://127.0.0.1:${closed.ports.http}/console`)
+    await until(() => prompts.length === 1)
+    await prompts[0]?.()
+    await own.until('document.querySelector("h1")?.innerText === "This page requires a login."')
+    await own.click('a[href="#keys"]')
+    await until(() => prompts.length === 2)
+    await prompts[1]?.('default', 'secret')
+    await own.click('a[href="#overview"]')
+    await own.until('document.querySelector("h1")?.innerText === "Every key is served."')
+  } finally {
+    await own.close()
+    await kill(closed)
+  }
+})
+
 test('Save keeps the white space of JSON', async () => {
   for (const json of [JSON.stringify(Array(4000).fill({ a: 1, b: 2 })), '{ "a":\t[1,\n 2] }']) {
     await put('json', json, 'application/json')
@@ -153,17 +229,161 @@ test('a change whose response is lost has an unknown outcome', async () => {
   assert.match(await text('dialog[open] .bad'), 'The outcome is unknown')
 })
 
-test('a Save that the browser repeats on a new connection is no conflict', async () => {
-  await put('twice', 'old')
-  await openKey('twice')
-  await edit('new')
-  spoil = (response) => {
-    spoil = null
-    response.destroy()
+test('a write that the browser repeats is no conflict, in whichever form the member stores it', async () => {
+  for (const [i, [json, expected]] of (
+    [
+      ['[1]\n', '[1]'],
+      ['"\\u0061"', 'a'],
+    ] as const
+  ).entries()) {
+    await put('twice', '[]', 'application/json')
+    await openKey('twice')
+    await edit(json)
+    cutOnce()
+    await browser.click(SAVE)
+    await appears('[role=alert], .value pre, .tree')
+    assert.equal([await text('[role=alert]'), await stored('twice'), spoil], ['', expected, null])
+    cutOnce()
+    await create(`again:${i}`, 'application/json', json)
+    await browser.until('document.querySelector("dialog[open] .bad")?.innerText !== ""')
+    assert.equal([await text('dialog[open] .bad'), await stored(`again:${i}`), spoil], ['', expected, null])
   }
+})
+
+test('New key does not claim a key that had the same value before', async () => {
+  await put('same', 'value')
+  await openKey('same')
+  await create('same', 'text/plain', 'value')
+  await browser.until('document.querySelector("dialog[open] .bad")?.innerText !== ""')
+  assert.is(await text('dialog[open] .bad'), 'This key already exists.')
+})
+
+test('text that is typed during a Save stays in the editor, and can be saved next', async () => {
+  await put('slow', 'old')
+  await openKey('slow')
+  await edit('new')
+  const release = holdResponses()
+  await browser.click(SAVE)
+  await until(async () => (await stored('slow')) === 'new')
+  const label = await text(SAVE)
+  await browser.type('textarea', 'newer')
+  release()
+  await browser.until(`document.querySelector('.value pre, ${SAVE}:enabled') && document.querySelector('.facts')`)
+  assert.equal([label, await browser.evaluate('document.querySelector("textarea")?.value')], ['Saving…', 'newer'])
   await browser.click(SAVE)
   await appears('[role=alert], .value pre')
-  assert.equal(await browser.texts('[role=alert], .value pre'), ['new'])
+  assert.equal(await browser.texts('[role=alert], .value pre'), ['newer'])
+})
+
+test('a dialog stays open and takes no text until its change has ended', async () => {
+  await put('patient', 'value')
+  await openKey('patient')
+  const release = holdResponses()
+  await create('patient:new', 'text/plain', 'sent')
+  await until(async () => (await stored('patient:new')) === 'sent')
+  await browser.type('[name=value]', 'not sent')
+  await browser.press('Escape')
+  await appears('dialog[open]')
+  const value = await browser.evaluate('document.querySelector("[name=value]").value')
+  assert.equal([value, await text('dialog[open] [role=status]')], ['sent', 'Saving.'])
+  release()
+  await browser.until('document.querySelector(".value pre")?.innerText === "sent"')
+})
+
+test('Delete all counts when it asks, deletes only those keys, and reports their number', async () => {
+  await put('s:first', 'value')
+  await openKey('s:')
+  await put('s:second', 'value')
+  const label = await askToDeleteAll()
+  await fill('s:late:', 1500)
+  await browser.click('dialog[open] .main')
+  await browser.until('!document.querySelector("dialog[open], .value")')
+  assert.equal([label, (await search('s:')).length], ['Delete 2 keys', 1500])
+  await browser.until('document.querySelector(".found").innerText.startsWith("Deleted 2 keys. 1,500 keys")')
+
+  assert.is(await askToDeleteAll(), 'Delete 1,500 keys')
+  await appears('dialog[open] .main:disabled')
+  await put('s:latest', 'value')
+  await browser.type('dialog[open] input', 's:')
+  await confirmDeletion(1)
+  assert.equal(await search('s:'), ['s:latest'])
+})
+
+test('Delete all says "more than" if the keys are too many to list, and deletes them all', async () => {
+  for (const part of 'ab') await fill(`many:${part}`, 5250)
+  await openKey('many:')
+  assert.is(await askToDeleteAll(), 'Delete more than 10,000 keys')
+  await browser.type('dialog[open] input', 'many:')
+  await confirmDeletion(0)
+  assert.match(await text('.found'), 'Deleted 10,500 keys.')
+})
+
+test('keys that look like other paths are opened, saved and deleted', async () => {
+  for (const key of ['ping', 'readiness', '.', '..', '+&#%']) {
+    await setPairs(`http://127.0.0.1:${member.ports.http}`, { [key]: 'old' })
+    const value = async (): Promise<unknown> =>
+      JSON.parse((await call(member.ports.http, '/get', { body: JSON.stringify([key]) })).text)[key]
+    await openKey(encodeURIComponent(key))
+    assert.is(await text('.value'), 'old')
+    await edit('new')
+    await browser.click(SAVE)
+    await appears('.value pre')
+    assert.is(await value(), 'new')
+    await remove()
+    await until(async () => (await value()) === undefined)
+  }
+})
+
+test('a click on the selected key loads it again, and Enter in the search also the list', async () => {
+  await put('fresh', 'old')
+  await openKey('fresh')
+  await put('fresh', 'new')
+  await browser.click('.list div')
+  await browser.until('document.querySelector(".value pre")?.innerText === "new"')
+  await call(member.ports.http, '/v1/fresh', { method: 'DELETE' })
+  await put('fresh:other', 'value')
+  await browser.click('[type=search]')
+  await browser.press('Enter')
+  await appears('.absent')
+  await browser.until('document.querySelector(".list code").innerText === "fresh:other"')
+  assert.not.match(await text('header'), 'Live')
+})
+
+test('all of the first 64 KiB of JSON are shown, wherever it is cut off', async () => {
+  const items = Array.from({ length: 9000 }, (_, id) => ({ id }))
+  await put('cut:1', JSON.stringify({ ok: true, items }), 'application/json')
+  await openKey('cut:1')
+  assert.match(await text('.value'), /ok: true\s+items: \[\d{4}\].*id: 99\s/s)
+  await put('cut:2', JSON.stringify({ ok: true, text: 'x'.repeat(70_000) }), 'application/json')
+  await openKey('cut:2')
+  assert.match(await text('.value'), /ok: true\s+"text":"x{65517}…/)
+})
+
+test('typing replaces the offered TTL, and an invalid one can be corrected', async () => {
+  await put('ttl', 'value')
+  await openKey('ttl')
+  await browser.click(SET_TTL)
+  await appears('dialog[open]')
+  await browser.press('x')
+  assert.is(await browser.evaluate('document.querySelector("[name=ttl]").value'), 'x')
+  await browser.press('Enter')
+  await browser.until('/ttl must be/.test(document.body.innerText)')
+  assert.match(await text('dialog[open]'), 'ttl must be')
+})
+
+test('Back returns to the search and the selected key', async () => {
+  await put('a', 'value')
+  await put(encodeURIComponent('b?key=back'), 'found')
+  await openKey('a')
+  await browser.click('.seg button:last-child')
+  await browser.type('[type=search]', '?key=back')
+  await browser.until('document.querySelector(".list code")?.innerText === "b?key=back"')
+  await browser.click('.list div')
+  await browser.click('a[href="#top"]')
+  await appears('.two')
+  await browser.evaluate('history.back()')
+  await browser.until('document.querySelector(".value pre")?.innerText === "found"')
+  assert.match(await text('.found'), '1 key ending with ?key=back')
 })
 
 test('a key that has changed since it was opened gets a TTL, and is deleted', async () => {
@@ -190,7 +410,7 @@ test('names that differ only in white space look different', async () => {
   await browser.click('.head > .actions > .danger')
   assert.equal(await browser.texts('dialog[open] .mono'), ['"w:a  b"'])
   await browser.press('Escape')
-  await browser.click('.found > .danger')
+  await askToDeleteAll()
   assert.equal(await browser.texts('dialog[open] li'), shown)
 })
 
@@ -219,7 +439,7 @@ test('Edit takes the keyboard, and a draft is discarded only after a question', 
     await browser.click(selector)
     await until(() => browser.questions.length === i + 1)
   }
-  await browser.until('location.hash === "#keys/draft:"')
+  await browser.until('location.hash === "#keys/draft%3A?key=draft%3A1"')
   assert.match((await browser.evaluate('document.querySelector("textarea").value')) as string, /^(1one|one1)$/)
   browser.agrees = true
   await browser.click('.list div:last-child')
@@ -254,7 +474,8 @@ test('a suffix search stays one in another database', async () => {
   await put('suffix', 'value')
   await openKey('suffix')
   await browser.click('.seg button:last-child')
-  await browser.evaluate('location.hash = "#keys:1/suffix"')
+  await browser.evaluate('document.querySelector("select").focus()')
+  await browser.press('ArrowDown')
   await browser.until('document.querySelector(".found").innerText.startsWith("0 keys")')
   assert.match(await text('.found'), 'ending with')
 })
@@ -265,7 +486,7 @@ test('Delete all says which keys it leaves', async () => {
   await redis.ask('SET', Buffer.from('bytes:\xff', 'latin1'), 'value')
   redis.close()
   await openKey('bytes:')
-  await browser.click('.found > .danger')
+  await askToDeleteAll()
   await browser.click('dialog[open] .main')
   await browser.until('document.querySelector(".list div") === null')
   assert.match(await text('dialog[open] [role=status]'), /1 key .*not UTF-8/)

@@ -199,18 +199,7 @@ test('a value with 20,000 nodes is opened only in part', async ({ browser, url, 
   )
 })
 
-test('keys that are the paths of other routes are not requested, and a broken address opens the page', async ({
-  browser,
-  url,
-  member,
-}) => {
-  await call(member.ports.http, '/set', { body: '{"..":1,"ping":2}' })
-  for (const key of ['..', 'ping']) {
-    await openKey(browser, url, key)
-    assert.match((await browser.texts('[role=alert]')).join(), 'redis-cli', key)
-  }
-  assert.match((await browser.texts('.facts')).join(), /Primary.*lone/s)
-  await call(member.ports.http, '/delete', { body: '["..","ping"]' })
+test('a broken address opens the page', async ({ browser, url }) => {
   await browser.open('about:blank')
   await browser.open(`${url}/console#keys/100%`)
   await browser.until('document.querySelector("input")?.value === "100%"')
@@ -245,6 +234,7 @@ test('all keys with a prefix are deleted after a preview of their number', async
   await browser.type('input[type=search]', 'cart:')
   await browser.until('document.querySelectorAll(".list div").length === 2')
   await browser.click('.found .danger')
+  await browser.until('document.querySelector("dialog[open] li") !== null')
   assert.match((await browser.texts('dialog[open]')).join(), /Delete 2 keys\?.*cart:1\s+cart:2/s)
   await browser.click('dialog[open] .main')
   await browser.until('document.querySelectorAll(".list div").length === 0')
@@ -271,6 +261,8 @@ test('Top shows which prefix fills the memory, and leads from the largest key to
   assert.match((await browser.texts('[aria-label=Clients]')).join(), /Mozilla.*127.0.0.1\s+HTTP/s)
   assert.match(String(await browser.evaluate('document.querySelector(".parts").title')), /execute [\d.]+ m?s/)
   await checkLayouts(browser)
+  const width = await browser.evaluate('document.querySelector("[aria-label^=Slowest] td.cut").clientWidth')
+  assert.ok(Number(width) > 400, `${width} px for a command and its key`)
   await browser.click('[aria-label=Memory] button:last-child')
   await browser.evaluate('document.querySelector("[aria-label=Memory] a").click()')
   await browser.until('document.querySelector(".why .facts") !== null')
@@ -310,6 +302,11 @@ test('the overview leads to refused commands, and Top to a long list in another 
   await browser.click('.list div')
   await browser.until('document.querySelector(".tree summary")?.innerText === "[5]"')
   assert.match((await browser.texts('.databases span')).join(), /more keys in database 0/)
+  await browser.resize(320, 844)
+  await browser.click('.back')
+  const fits = 'document.querySelector(".databases").scrollWidth <= document.querySelector(".databases").clientWidth'
+  assert.ok(await browser.evaluate(fits), 'New key is cut off')
+  await browser.resize(1280, 1600)
   await browser.click('.head .danger')
   await browser.click('dialog[open] .main')
   await browser.until('document.querySelector(".list div") === null')

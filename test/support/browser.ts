@@ -12,6 +12,10 @@ const NAMES = ['chromium', 'chromium-browser', 'google-chrome']
 const FLAGS = [
   '--no-sandbox',
   '--disable-dev-shm-usage',
+  // These save the start of a process for each page, and the emulation of a GPU.
+  '--disable-back-forward-cache',
+  '--disable-site-isolation-trials',
+  '--disable-gpu',
   '--no-proxy-server',
   '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
 ]
@@ -19,6 +23,9 @@ const FLAGS = [
 const PATH = NAMES.map(findProgram).find((path) => path !== null)
 /** A reason to skip tests with a browser, or `null`. */
 export const NO_BROWSER = PATH === undefined ? 'Chromium is not installed' : null
+
+/** Answers a login prompt, or cancels it if there is no username. */
+type LoginPrompt = (username?: string, password?: string) => Promise<unknown>
 
 export class Browser {
   /** Errors and warnings of the console, exceptions, and failed requests. */
@@ -63,18 +70,21 @@ export class Browser {
   }
 
   /** Leaves the browser's login prompts open. The result gets a function to answer each of them. */
-  async holdLogins(): Promise<((username: string, password: string) => Promise<unknown>)[]> {
-    const prompts: ((username: string, password: string) => Promise<unknown>)[] = []
+  async holdLogins(): Promise<LoginPrompt[]> {
+    const prompts: LoginPrompt[] = []
     const session = await this.#page.createCDPSession()
     // A request that the page has aborted cannot be continued.
     session.on('Fetch.requestPaused', ({ requestId }) => {
       session.send('Fetch.continueRequest', { requestId }).catch(() => {})
     })
     session.on('Fetch.authRequired', ({ requestId }) =>
-      prompts.push((username, password) =>
+      prompts.push((username, password = '') =>
         session.send('Fetch.continueWithAuth', {
           requestId,
-          authChallengeResponse: { response: 'ProvideCredentials', username, password },
+          authChallengeResponse:
+            username === undefined
+              ? { response: 'CancelAuth' }
+              : { response: 'ProvideCredentials', username, password },
         }),
       ),
     )

@@ -25,6 +25,9 @@ const ACCEPT_JSON = { accept: 'application/json' }
 /** A member responds with these statuses if it has, or may have, executed the request. */
 const MAYBE_EXECUTED = [500, 504]
 
+/** Gets an `accepted` event for each successful request, which shows that the user is logged in. */
+export const logins = new EventTarget()
+
 /** Returns the URL of a route. It keeps the path prefix under which a proxy serves this page. */
 export function urlOf(path: string): string {
   return new URL(`.${path}`, location.origin + location.pathname).href
@@ -33,7 +36,10 @@ export function urlOf(path: string): string {
 /** Sends a request. Rejects with `ApiError` if there is no response or its status is an error. */
 export async function request(path: string, options: RequestInit = {}): Promise<Response> {
   const response = await send(path, options)
-  if (response.ok) return response
+  if (response.ok) {
+    logins.dispatchEvent(new Event('accepted'))
+    return response
+  }
   const { status } = response
   const message = messageOf(await response.json().catch(() => null))
   if (message !== null) throw new ApiError(status, message, MAYBE_EXECUTED.includes(status))
@@ -72,28 +78,9 @@ export async function getJsonWithLogin<T>(path: string): Promise<T> {
   return jsonOf(await request(path, { headers: ACCEPT_JSON, signal: null }))
 }
 
-/**
- * Returns the link to a view of the console, as a URL fragment: `#keys/user:`, or `#keys:2/user:`
- * for database 2.
- */
-export function viewLink(view: string, database: number, argument: string = ''): string {
-  return `#${view}${database === 0 ? '' : `:${database}`}${argument === '' ? '' : `/${encodeURIComponent(argument)}`}`
-}
-
-/**
- * Returns the URL path and query that address `key` under `route`. Throws `ApiError` if that URL
- * would reach another route. For example, a browser normalizes `/explain/..` to `/`, which returns
- * all entries.
- */
-export function keyPath(route: '/explain' | '/v1', database: number, key: string): string {
-  const path = `${route}/${encodeURIComponent(key)}`
-  if (key === '.' || key === '..' || path === '/v1/ping' || path === '/v1/readiness') {
-    throw new ApiError(
-      400,
-      `The console cannot read this key, because ${path} is another route. Use redis-cli or the jackdaw CLI.`,
-    )
-  }
-  return `${path}?database=${database}`
+/** Returns the URL path and query of a key. The key is in the query, where nothing rewrites it. */
+export function keyPath(route: 'explain' | 'value', database: number, key: string): string {
+  return `/console/${route}?${new URLSearchParams({ database: String(database), key })}`
 }
 
 function messageOf(body: unknown): string | null {

@@ -7,7 +7,8 @@ import { useState } from 'preact/hooks'
 import { clock, whole } from '../../../src/lib/format.ts'
 import { MISS_REASONS, type MissReason } from '../../../src/model/removal-reason.ts'
 import type { KeyExplanation } from '../../../src/requests/key-facts.ts'
-import { getJson, keyPath, viewLink } from './api.ts'
+import { viewLink } from './address.ts'
+import { getJson, keyPath } from './api.ts'
 import type { History } from './history.ts'
 import { absenceIcon, Facts } from './key-facts.tsx'
 import { DatabaseChoice, Icon, type MemberNumbers, Panel } from './parts.tsx'
@@ -99,7 +100,7 @@ function Explanation({ database, name, numbers }: Props): JSX.Element {
     value: facts,
     error,
     heardMs,
-  } = usePolling(() => getJson<KeyExplanation>(keyPath('/explain', database, name)), INTERVAL_MS)
+  } = usePolling(() => getJson<KeyExplanation>(keyPath('explain', database, name)), INTERVAL_MS)
   if (error !== null)
     return (
       <p class="empty bad" role="alert">

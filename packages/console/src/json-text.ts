@@ -29,17 +29,26 @@ export function streamByIds(json: string): string {
   return `{${entries.join()}}`
 }
 
+export interface CutJson {
+  /** Valid JSON with the items that are complete. */
+  readonly json: string
+  /** The text after those items. */
+  readonly rest: string
+}
+
 /**
- * Repairs JSON that was cut off: given the beginning of an array or object, returns valid JSON with
- * only the complete items. Returns `null` if no item is complete.
+ * Repairs JSON that was cut off: splits the beginning of an array or object at its last comma, and
+ * closes the open brackets. An item is kept whole if it is inside more than `maxDepth` brackets.
+ * Returns `null` if no item is complete.
  */
-export function firstItems(start: string): string | null {
-  let depth = 0
+export function firstItems(start: string, maxDepth: number): CutJson | null {
+  let open = ''
+  let closing = ''
   let end = 0
   for (const { 0: token, index } of start.matchAll(/"(?:[^"\\]|\\.)*"?|[,[\]{}]/g)) {
-    if (token === '[' || token === '{') depth++
-    else if (token === ']' || token === '}') depth--
-    else if (token === ',' && depth === 1) end = index
+    if (token === '[' || token === '{') open = (token === '[' ? ']' : '}') + open
+    else if (token === ']' || token === '}') open = open.slice(1)
+    else if (token === ',' && open.length <= maxDepth) [end, closing] = [index, open]
   }
-  return end === 0 ? null : start.slice(0, end) + (start.trimStart().startsWith('[') ? ']' : '}')
+  return end === 0 ? null : { json: start.slice(0, end) + closing, rest: start.slice(end + 1) }
 }

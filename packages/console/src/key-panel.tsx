@@ -6,6 +6,7 @@ import type { JSX } from 'preact'
 import { useCallback, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { KeyExplanation } from '../../../src/requests/key-facts.ts'
 import { type ApiError, getJson, keyPath, request } from './api.ts'
+import { ChangeDialog } from './change-dialog.tsx'
 import { mayDiscardDraft, useDraftGuard } from './draft-guard.ts'
 import { absenceIcon, Facts } from './key-facts.tsx'
 import { Icon, type MemberNumbers } from './parts.tsx'
@@ -33,11 +34,14 @@ interface Draft {
   readonly text: string
   /** The value at the start of the edit. Save replaces only this version. */
   readonly base: ShownValue
+  readonly isSaving?: boolean
 }
 
 interface KeyPanelProps {
   readonly database: number
   readonly name: string | null
+  /** The panel loads the key again whenever this number changes. */
+  readonly openings: number
   readonly numbers: MemberNumbers
   readonly mayWrite: boolean
   readonly onBack: () => void
@@ -48,6 +52,7 @@ interface KeyPanelProps {
 export function KeyPanel({
   database,
   name,
+  openings,
   numbers,
   mayWrite,
   onBack,
@@ -60,6 +65,7 @@ export function KeyPanel({
   const editor = useRef<HTMLTextAreaElement>(null)
   const latest = useRef(name)
   latest.current = name
+  const loads = useRef(0)
   const shown = loaded?.name === name ? loaded : null
   const isEditing = draft !== null
   useDraftGuard(isEditing && draft.text !== draft.base.text)
@@ -67,10 +73,11 @@ export function KeyPanel({
 
   const load = useCallback(
     async (wanted: string): Promise<void> => {
+      const number = latest.current === wanted ? ++loads.current : null
       let result: Loaded | null = null
       let failure = ''
       try {
-        const facts = await getJson<KeyExplanation>(keyPath('/explain', database, wanted))
+        const facts = await getJson<KeyExplanation>(keyPath('explain', database, wanted))
         onLoaded(wanted, facts.value)
         // Set the result before reading the value, so that the key's description is shown even if
         // that read fails.
@@ -78,13 +85,14 @@ export function KeyPanel({
         if (facts.value !== null)
           result = {
             ...result,
-            value: await readStart(await request(keyPath('/v1', database, wanted)), facts.value.type),
+            value: await readStart(await request(keyPath('value', database, wanted)), facts.value.type),
           }
         if (facts.value?.type === 'stream') result = { ...result, groups: await readGroups(database, wanted) }
       } catch (error) {
         failure = (error as ApiError).message
       }
-      if (latest.current !== wanted) return
+      // Responses can arrive out of order.
+      if (latest.current !== wanted || number !== loads.current) return
       setLoaded(result)
       setMessage(failure)
     },
@@ -94,8 +102,11 @@ export function KeyPanel({
   useLayoutEffect(() => {
     setMessage('')
     setDraft(null)
+  }, [name])
+
+  useLayoutEffect(() => {
     if (name !== null) void load(name)
-  }, [name, load])
+  }, [name, openings, load])
 
   useEffect(() => {
     const leftMs = shown?.facts.value?.expiresInMs
@@ -118,25 +129,44 @@ export function KeyPanel({
     setDraft(null)
     void load(name)
   }
-  /** Sends a request that modifies or deletes the key, and shows what became of it. */
-  const change = async (options: RequestInit, query: string): Promise<void> => {
-    const path = (): string => keyPath('/v1', database, name)
+  const path = keyPath('value', database, name)
+  const fail = (error: ApiError): void =>
+    setMessage((latest.current === name ? '' : `${shownName(name)}: `) + failureOf(error))
+  const typed = (text: string): void => setDraft((last) => last && { ...last, text })
+  /** Closes the editor afterwards, unless the user has typed more text in the meantime. */
+  const save = async ({ text, base }: Draft): Promise<void> => {
+    // The user may be editing another key when the response arrives.
+    const update = (next: (last: Draft) => Draft | null): void =>
+      setDraft((last) => (last?.base === base ? next(last) : last))
+    const type = base.kind === 'json' ? 'application/json' : 'text/plain'
+    const headers = { 'content-type': type, 'if-match': base.tag ?? '*' }
+    update((last) => ({ ...last, isSaving: true }))
     try {
-      await request(path() + query, options).catch(async (error: ApiError) => {
-        if (error.status !== 412) throw error
-        // A browser repeats a request whose connection broke, so a Save can conflict with itself.
-        const current = await request(path())
-          .then((response) => readStart(response, 'string'))
-          .catch(() => null)
-        if (!current?.isComplete || current.text !== options.body) throw error
-      })
-      // If the user has opened another key in the meantime, `load` only updates the list.
-      if (latest.current !== name) void load(name)
-      else if (options.method === 'DELETE') onDeleted()
-      else reload()
+      const response = await request(`${path}&keep=ttl,tags`, { method: 'PUT', body: text, headers })
+      const saved = { ...base, text, tag: response.headers.get('etag') }
+      update((last) => (last.text === text ? null : { text: last.text, base: saved }))
+      // The value from before the edit must not reappear while the new one loads.
+      setLoaded((last) => (last?.name === name ? null : last))
+      void load(name)
     } catch (error) {
-      setMessage((latest.current === name ? '' : `${shownName(name)}: `) + failureOf(error as ApiError))
+      update((last) => ({ ...last, isSaving: false }))
+      fail(error as ApiError)
     }
+  }
+  const setTtl = async (ttl: string): Promise<string | null> => {
+    try {
+      await request(`${path}&ttl=${encodeURIComponent(ttl === '' ? 'none' : ttl)}`, { method: 'PATCH' })
+      await load(name)
+    } catch (error) {
+      // The user can correct an invalid TTL in the dialog.
+      if ((error as ApiError).status === 400) return (error as ApiError).message
+      fail(error as ApiError)
+    }
+    return null
+  }
+  const remove = async (): Promise<null> => {
+    await request(path, { method: 'DELETE' }).then(() => (latest.current === name ? onDeleted() : load(name)), fail)
+    return null
   }
   return (
     <section class="panel" aria-label="Key">
@@ -146,9 +176,11 @@ export function KeyPanel({
         </button>
         <h2 class="keyname">{shownName(name)}</h2>
         {draft !== null ? (
-          <DraftActions draft={draft} change={change} onCancel={() => setDraft(null)} />
+          <DraftActions draft={draft} onSave={() => void save(draft)} onCancel={() => setDraft(null)} />
         ) : (
-          shown?.facts.value != null && <Actions mayWrite={mayWrite} shown={shown} onEdit={setDraft} change={change} />
+          shown?.facts.value != null && (
+            <Actions mayWrite={mayWrite} shown={shown} onEdit={setDraft} setTtl={setTtl} remove={remove} />
+          )
         )}
       </div>
       {message !== '' && (
@@ -174,7 +206,7 @@ export function KeyPanel({
             aria-label="Value"
             spellcheck={false}
             value={draft.text}
-            onInput={(event) => setDraft({ ...draft, text: event.currentTarget.value })}
+            onInput={(event) => typed(event.currentTarget.value)}
           />
         </div>
       )}
@@ -193,27 +225,22 @@ function failureOf({ status, message, isOutcomeUnknown }: ApiError): string {
   return `Not changed: ${message}`
 }
 
-type Change = (options: RequestInit, query: string) => Promise<void>
-
 interface DraftActionsProps {
   readonly draft: Draft
-  readonly change: Change
+  readonly onSave: () => void
   readonly onCancel: () => void
 }
 
-function DraftActions({ draft: { text, base }, change, onCancel }: DraftActionsProps): JSX.Element {
-  const isJson = base.kind === 'json'
-  const isValid = !isJson || isJsonText(text)
-  const headers = { 'content-type': isJson ? 'application/json' : 'text/plain', 'if-match': base.tag ?? '*' }
-  const save = (): void => void change({ method: 'PUT', body: text, headers }, '&keep=ttl,tags')
+function DraftActions({ draft: { text, base, isSaving }, onSave, onCancel }: DraftActionsProps): JSX.Element {
+  const isValid = base.kind !== 'json' || isJsonText(text)
   return (
     <div class="actions">
       {!isValid && <span class="bad">This is not valid JSON yet.</span>}
-      <button type="button" class="btn" onClick={onCancel}>
+      <button type="button" class="btn" disabled={isSaving} onClick={onCancel}>
         Cancel
       </button>
-      <button type="button" class="btn main" disabled={!isValid} onClick={save}>
-        Save
+      <button type="button" class="btn main" disabled={isSaving || !isValid} onClick={onSave}>
+        {isSaving ? 'Saving…' : 'Save'}
       </button>
     </div>
   )
@@ -223,16 +250,17 @@ interface ActionsProps {
   readonly mayWrite: boolean
   readonly shown: Loaded
   readonly onEdit: (draft: Draft) => void
-  readonly change: Change
+  readonly setTtl: (ttl: string) => Promise<string | null>
+  readonly remove: () => Promise<null>
 }
 
 /** Delete and Set TTL apply to any version, so they work on a key that keeps changing. */
-function Actions({ mayWrite, shown: { name, facts, value }, onEdit, change }: ActionsProps): JSX.Element {
-  const deletion = useRef<HTMLDialogElement>(null)
-  const expiry = useRef<HTMLDialogElement>(null)
+function Actions({ mayWrite, shown: { name, facts, value }, onEdit, setTtl, remove }: ActionsProps): JSX.Element {
+  const [dialog, setDialog] = useState<'ttl' | 'delete' | null>(null)
   if (!mayWrite) return <span class="dim">Read-only: you have no write permission.</span>
   const base = facts.value?.type === 'json' || facts.value?.type === 'string' ? value : null
   const obstacle = base === null ? null : whyNotEditable(base)
+  const close = (): void => setDialog(null)
   return (
     <div class="actions">
       {obstacle !== null && <span class="dim">Not editable: {obstacle}.</span>}
@@ -241,51 +269,40 @@ function Actions({ mayWrite, shown: { name, facts, value }, onEdit, change }: Ac
           Edit
         </button>
       )}
-      <button type="button" class="btn" onClick={() => expiry.current?.showModal()}>
+      <button type="button" class="btn" onClick={() => setDialog('ttl')}>
         Set TTL
       </button>
-      <button type="button" class="btn danger" onClick={() => deletion.current?.showModal()}>
+      <button type="button" class="btn danger" onClick={() => setDialog('delete')}>
         Delete
       </button>
-      <dialog ref={deletion} aria-label="Delete this key?">
-        <form method="dialog">
-          <h2>Delete this key?</h2>
+      {dialog === 'delete' && (
+        <ChangeDialog
+          title="Delete this key?"
+          action="Delete"
+          isDangerous
+          progress="Deleting."
+          run={remove}
+          onClose={close}
+        >
           <p class="mono">{shownName(name)}</p>
           <p>This cannot be undone.</p>
-          <div class="actions">
-            <button type="submit" class="btn">
-              Cancel
-            </button>
-            <button type="submit" class="btn danger main" onClick={() => void change({ method: 'DELETE' }, '')}>
-              Delete
-            </button>
-          </div>
-        </form>
-      </dialog>
-      <dialog ref={expiry} aria-label="Set TTL">
-        <form
-          method="dialog"
-          onSubmit={(event) => {
-            const ttl = String(new FormData(event.currentTarget).get('ttl')).trim()
-            void change({ method: 'PATCH' }, `&ttl=${encodeURIComponent(ttl === '' ? 'none' : ttl)}`)
-          }}
+        </ChangeDialog>
+      )}
+      {dialog === 'ttl' && (
+        <ChangeDialog
+          title="Set TTL"
+          action="Set TTL"
+          progress="Saving."
+          run={(form) => setTtl(String(form.get('ttl')).trim())}
+          onClose={close}
         >
-          <h2>Set TTL</h2>
           <label>
             Expires after
             <input class="field" name="ttl" defaultValue="30m" autocomplete="off" />
           </label>
           <p class="dim">For example 90s, 30m, 2h or 1d. Empty: never.</p>
-          <div class="actions">
-            <button type="button" class="btn" onClick={() => expiry.current?.close()}>
-              Cancel
-            </button>
-            <button type="submit" class="btn main">
-              Set TTL
-            </button>
-          </div>
-        </form>
-      </dialog>
+        </ChangeDialog>
+      )}
     </div>
   )
 }

@@ -3,11 +3,12 @@
  * key.
  */
 import type { JSX } from 'preact'
-import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
+import { useCallback, useEffect, useLayoutEffect, useReducer, useRef, useState } from 'preact/hooks'
 import { span, whole } from '../../../src/lib/format.ts'
 import { countOf, listOf } from '../../../src/lib/words.ts'
 import type { KeyExplanation, KeyList, ListedKey } from '../../../src/requests/key-facts.ts'
-import { type ApiError, getJson, viewLink } from './api.ts'
+import { type Address, type Match, viewLink } from './address.ts'
+import { type ApiError, getJson } from './api.ts'
 import { DeleteAll } from './delete-all.tsx'
 import { mayDiscardDraft } from './draft-guard.ts'
 import { useShortcuts } from './help.tsx'
@@ -19,8 +20,6 @@ import { TYPE_NAMES } from './value.tsx'
 
 /** A search starts when the user has stopped typing for this long. */
 const PAUSE_MS = 150
-
-type Match = 'prefix' | 'suffix'
 
 interface Row extends ListedKey {
   /** The time from which `expiresInMs` counts, by the browser's `Date.now()`. */
@@ -47,40 +46,36 @@ const NOTHING: Found = {
   isComplete: false,
   cursor: null,
   mayWrite: false,
+  mayCreate: false,
   databases: [],
 }
 
 interface KeysProps {
-  readonly database: number
-  /** The initial search text. */
-  readonly argument: string
+  /** The search and the selection. They are in the URL, so that Back returns to them. */
+  readonly address: Address
+  readonly amend: (change: Partial<Address>) => void
   readonly numbers: MemberNumbers
 }
 
-/** Renders the Keys view. A change of database keeps the search, and resets everything else. */
-export function KeysView(props: KeysProps): JSX.Element {
-  const [match, setMatch] = useState<Match>('prefix')
-  return <DatabaseKeys key={props.database} {...props} match={match} setMatch={setMatch} />
-}
-
-function DatabaseKeys({
-  database,
-  argument,
-  numbers,
-  match,
-  setMatch,
-}: KeysProps & { readonly match: Match; readonly setMatch: (match: Match) => void }): JSX.Element {
-  const [text, setText] = useState(argument)
+export function KeysView({ address, amend, numbers }: KeysProps): JSX.Element {
+  const { database, argument: text, match, selected } = address
   const [found, setFound] = useState<Found>(NOTHING)
   const [error, setError] = useState<string | null>(null)
-  const [selected, setSelected] = useState<string | null>(null)
-  const [isOpen, setIsOpen] = useState(false)
-  /** Reloads the panel, which may already show the new key as missing. */
-  const [creations, setCreations] = useState(0)
+  const [isOpen, setIsOpen] = useState(selected !== null)
+  const [dialog, setDialog] = useState<'new' | 'delete' | null>(null)
+  /** What the last deletion of all keys with a prefix has done. */
+  const [report, setReport] = useState('')
+  /** Each call loads the list again, or the selected key. */
+  const [searches, searchAgain] = useReducer<number, void>((count) => count + 1, 0)
+  const [openings, openAgain] = useReducer<number, void>((count) => count + 1, 0)
   const list = useRef<HTMLDivElement>(null)
   const search = useRef(0)
 
-  useEffect(() => setText(argument), [argument])
+  // A dialog and a report belong to one search, which Back can change.
+  useLayoutEffect(() => {
+    setDialog(null)
+    setReport('')
+  }, [text, match])
 
   const load = useCallback(
     async (wanted: string, by: Match, earlier: Found | null): Promise<void> => {
@@ -114,7 +109,7 @@ function DatabaseKeys({
   useEffect(() => {
     const timer = setTimeout(() => void load(text, match, null), text === '' ? 0 : PAUSE_MS)
     return () => clearTimeout(timer)
-  }, [text, match, load])
+  }, [text, match, load, searches])
 
   const updateRow = useCallback((name: string, value: KeyExplanation['value']): void => {
     const news =
@@ -126,7 +121,7 @@ function DatabaseKeys({
   /** Returns false if the user prefers to keep editing the selected key. */
   const select = (key: string | null): boolean => {
     if (key !== selected && !mayDiscardDraft()) return false
-    setSelected(key)
+    amend({ selected: key })
     return true
   }
   const step = (by: number): void => {
@@ -140,11 +135,15 @@ function DatabaseKeys({
     k: () => step(-1),
   })
   const open = (key: string): void => {
-    if (select(key)) setIsOpen(true)
+    if (!select(key)) return
+    setIsOpen(true)
+    openAgain()
   }
   const moved = (event: KeyboardEvent): void => {
     if (event.key === 'Enter') {
-      const key = event.currentTarget === list.current ? selected : text
+      const isInList = event.currentTarget === list.current
+      const key = isInList ? selected : text || selected
+      if (!isInList) searchAgain()
       if (key) open(key)
     }
     if (event.key !== 'ArrowDown' && event.key !== 'ArrowUp') return
@@ -157,14 +156,16 @@ function DatabaseKeys({
    */
   const deleted = (): void => {
     if (select(null)) setIsOpen(false)
-    void load(text, match, null)
+    setReport('')
+    searchAgain()
+  }
+  const deletedAll = (count: number): void => {
+    deleted()
+    setReport(`Deleted ${countOf(count, 'key')}. `)
   }
   const created = (key: string): void => {
-    void load(text, match, null)
-    if (!mayDiscardDraft()) return
-    setSelected(key)
-    setIsOpen(true)
-    setCreations(creations + 1)
+    searchAgain()
+    open(key)
   }
   const isCurrent = error === null && found.text === text && found.match === match
   const total = `${found.isComplete ? '' : 'more than '}${whole(found.count)}`
@@ -178,7 +179,7 @@ function DatabaseKeys({
             <DatabaseChoice
               value={database}
               sizes={found.databases}
-              onChange={(next) => location.assign(viewLink('keys', next, text))}
+              onChange={(next) => location.assign(viewLink('keys', next, text, { match }))}
             />
             {others.length > 0 && (
               <span class="dim">
@@ -189,7 +190,11 @@ function DatabaseKeys({
                 in {others.length === 1 ? 'database' : 'databases'} {listOf(others.map(([number]) => String(number)))}
               </span>
             )}
-            {found.mayWrite && <NewKey database={database} onCreated={created} />}
+            {found.mayCreate && (
+              <button type="button" class="btn new" onClick={() => setDialog('new')}>
+                New key…
+              </button>
+            )}
           </div>
           <div class="find">
             <input
@@ -201,17 +206,23 @@ function DatabaseKeys({
               autocomplete="off"
               spellcheck={false}
               autocapitalize="off"
-              onInput={(event) => setText(event.currentTarget.value)}
+              onInput={(event) => amend({ argument: event.currentTarget.value })}
               onKeyDown={moved}
             />
-            <Switch label="Match" options={{ prefix: 'Prefix', suffix: 'Suffix' }} value={match} onChange={setMatch} />
+            <Switch
+              label="Match"
+              options={{ prefix: 'Prefix', suffix: 'Suffix' }}
+              value={match}
+              onChange={(next) => amend({ match: next })}
+            />
           </div>
           <div class="row found">
             <p role="status">
+              {report}
               {error !== null ? (
                 <span class="bad">
                   {error}{' '}
-                  <button type="button" class="link" onClick={() => void load(text, match, null)}>
+                  <button type="button" class="link" onClick={() => searchAgain()}>
                     Search again
                   </button>
                 </span>
@@ -232,7 +243,9 @@ function DatabaseKeys({
               )}
             </p>
             {isCurrent && found.mayWrite && text !== '' && match === 'prefix' && found.count > 0 && (
-              <DeleteAll database={database} prefix={text} found={found} onDeleted={deleted} />
+              <button type="button" class="btn danger" onClick={() => setDialog('delete')}>
+                Delete all…
+              </button>
             )}
           </div>
           {isCurrent && text !== '' && found.isComplete && !found.keys.some(({ key }) => key === text) && (
@@ -262,9 +275,10 @@ function DatabaseKeys({
           )}
         </section>
         <KeyPanel
-          key={creations}
+          openings={openings}
           database={database}
-          name={selected}
+          // The panel waits for the list, which says whether the user may write.
+          name={found === NOTHING && error === null ? null : selected}
           numbers={numbers}
           mayWrite={found.mayWrite}
           onBack={() => setIsOpen(false)}
@@ -272,6 +286,10 @@ function DatabaseKeys({
           onDeleted={deleted}
         />
       </div>
+      {dialog === 'new' && <NewKey database={database} onCreated={created} onClose={() => setDialog(null)} />}
+      {dialog === 'delete' && (
+        <DeleteAll database={database} prefix={text} onDeleted={deletedAll} onClose={() => setDialog(null)} />
+      )}
     </>
   )
 }

@@ -7,14 +7,15 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { clock } from '../../../src/lib/format.ts'
 import { durationOf } from '../../../src/lib/words.ts'
 import type { Overview } from '../../../src/observability/overview/overview-types.ts'
-import { type ApiError, getJson, getJsonWithLogin, viewLink } from './api.ts'
+import { type Address, addressOf, VIEWS, type View, viewLink } from './address.ts'
+import { type ApiError, getJson, getJsonWithLogin } from './api.ts'
 import { mayDiscardDraft } from './draft-guard.ts'
 import { ExplainView } from './explain.tsx'
 import { Help, useShortcuts } from './help.tsx'
 import { History } from './history.ts'
 import { KeysView } from './keys.tsx'
 import { OverviewView } from './overview.tsx'
-import { DATABASES, Icon, MemberNumbers } from './parts.tsx'
+import { Icon, MemberNumbers } from './parts.tsx'
 import { usePolling } from './polling.ts'
 import { nextTheme, useTheme } from './theme.ts'
 import { TopView } from './top.tsx'
@@ -26,35 +27,6 @@ const INTERVAL_MS = 1000
  * timeout must be longer than that.
  */
 const TIMEOUT_MS = 4000
-
-const VIEWS = { overview: 'Overview', keys: 'Keys', top: 'Top', explain: 'Explain' } as const
-type View = keyof typeof VIEWS
-
-/** Parses the fragment of the page's URL, which `viewLink` has built. */
-function addressed(hash: string = location.hash): {
-  readonly view: View
-  readonly database: number
-  readonly argument: string
-} {
-  const [, name = '', digits = '0', rest = ''] = /^#(\w*)(?::(\d+))?\/?(.*)/s.exec(hash) ?? []
-  return {
-    view: Object.hasOwn(VIEWS, name) ? (name as View) : 'overview',
-    database: Number(digits) < DATABASES ? Number(digits) : 0,
-    argument: decoded(rest),
-  }
-}
-
-/**
- * Decodes a percent-encoded part of the URL. Returns the text unchanged if it has a stray `%`,
- * which can happen when a user types the URL.
- */
-function decoded(text: string): string {
-  try {
-    return decodeURIComponent(text)
-  } catch {
-    return text
-  }
-}
 
 function Console(): JSX.Element {
   const history = useRef(new History()).current
@@ -71,20 +43,30 @@ function Console(): JSX.Element {
   }
   const { value: overview, error, heardMs } = usePolling(load, INTERVAL_MS)
   const numbers = new MemberNumbers(overview?.members.map(({ name }) => name) ?? [])
-  const [{ view, database, argument }, setAddress] = useState(() => addressed())
+  const [address, setAddress] = useState(() => addressOf(location.hash))
+  const { view, database, argument } = address
   const [byMember, setByMember] = useState(false)
   const [theme, setTheme] = useTheme()
   const help = useRef<HTMLDialogElement>(null)
   useEffect(() => {
     const changed = ({ oldURL }: HashChangeEvent): void => {
-      const [last, next] = [addressed(new URL(oldURL).hash), addressed()]
-      const isLeaving = last.view !== next.view || last.database !== next.database
+      const [last, next] = [addressOf(new URL(oldURL).hash), addressOf(location.hash)]
+      const isLeaving = last.view !== next.view || last.database !== next.database || last.selected !== next.selected
       if (isLeaving && !mayDiscardDraft()) window.history.replaceState(null, '', oldURL)
-      setAddress(addressed())
+      setAddress(addressOf(location.hash))
     }
     addEventListener('hashchange', changed)
     return () => removeEventListener('hashchange', changed)
   }, [])
+  /** Changes the address within this view, without a new entry in the browser's history. */
+  const amend = (change: Partial<Address>): void => {
+    const current = addressOf(location.hash)
+    // A response can arrive after the user has left the view.
+    if (current.view !== view || current.database !== database) return
+    const next = { ...current, ...change }
+    setAddress(next)
+    window.history.replaceState(null, '', viewLink(view, database, next.argument, next))
+  }
   const show = (next: View): void => location.assign(viewLink(next, database))
   useShortcuts({
     '/': (event) => {
@@ -119,7 +101,9 @@ function Console(): JSX.Element {
         <div class="end">
           {overview !== null &&
             (error === null ? (
-              <span class="dim">Live, {clock(overview.nowMs)} UTC</span>
+              <span class="dim">
+                {view === 'keys' ? 'Connected' : 'Live'}, {clock(overview.nowMs)} UTC
+              </span>
             ) : (
               <span class="bad">Not live</span>
             ))}
@@ -152,7 +136,7 @@ function Console(): JSX.Element {
         {overview === null && error === null ? (
           <p class="dim">Loading.</p>
         ) : view === 'keys' ? (
-          <KeysView database={database} argument={argument} numbers={numbers} />
+          <KeysView key={database} address={address} amend={amend} numbers={numbers} />
         ) : view === 'top' ? (
           <TopView numbers={numbers} />
         ) : view === 'explain' ? (

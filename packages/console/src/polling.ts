@@ -1,6 +1,6 @@
 /** Repeats a request while its view is shown and the tab is visible. */
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { ApiError } from './api.ts'
+import { type ApiError, logins } from './api.ts'
 
 interface Polled<Value> {
   /** The last successful response, which is kept after an error. */
@@ -13,7 +13,8 @@ interface Polled<Value> {
 /**
  * Calls `load` every `intervalMs`, one request at a time. Only the `load` of the first render is
  * used. Polling stops after a response with status 401 or 403, because each attempt would ask for
- * the password again and add a line to the audit log.
+ * the password again and add a line to the audit log. After 401, it resumes when the user has
+ * logged in for another request.
  */
 export function usePolling<Value>(load: () => Promise<Value>, intervalMs: number): Polled<Value> {
   const [state, setState] = useState<Polled<Value>>({ value: null, error: null, heardMs: Date.now() })
@@ -30,7 +31,9 @@ export function usePolling<Value>(load: () => Promise<Value>, intervalMs: number
         setState({ value: await first.current(), error: null, heardMs: Date.now() })
       } catch (error) {
         setState((last) => ({ ...last, error: error as ApiError }))
-        if ((error as ApiError).isRefused) return
+        if ((error as ApiError).status === 403) return
+        if ((error as ApiError).status === 401)
+          await new Promise((resolve) => logins.addEventListener('accepted', resolve, { once: true }))
       }
       isAsking = false
       timer = setTimeout(ask, intervalMs)

@@ -7,7 +7,8 @@ import { useState } from 'preact/hooks'
 import { bytes, clock, milliseconds, percent, rate, whole } from '../../../src/lib/format.ts'
 import { listOf } from '../../../src/lib/words.ts'
 import type { Named, Prefix, Rates, SlowCommand, TopReport } from '../../../src/observability/top/top-report.ts'
-import { getJson, viewLink } from './api.ts'
+import { viewLink } from './address.ts'
+import { getJson } from './api.ts'
 import { REASON_NAMES } from './explain.tsx'
 import { Icon, MemberName, type MemberNumbers, Panel, PROTOCOL_NAMES, Switch } from './parts.tsx'
 import { usePolling } from './polling.ts'
@@ -177,7 +178,7 @@ function Memory({ report, numbers }: Props): JSX.Element {
 
 function Slowest({ report: { slowest }, numbers }: Props): JSX.Element {
   return (
-    <Panel title="Slowest commands" note="last 15 minutes">
+    <Panel class="wide" title="Slowest commands" note="last 15 minutes">
       <Table
         rows={slowest}
         empty="No slow commands."
@@ -226,7 +227,7 @@ function PhaseBar({ command }: { readonly command: SlowCommand }): JSX.Element {
 
 function Clients({ report }: Pick<Props, 'report'>): JSX.Element {
   return (
-    <Panel title="Clients" note="last 30 s, by name and host">
+    <Panel class="wide" title="Clients" note="last 30 s, by name and host">
       <Table
         rows={report.clients}
         empty="No client has sent a request."

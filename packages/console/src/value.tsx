@@ -36,6 +36,8 @@ export interface ShownValue {
   readonly isComplete: boolean
   /** The value as text, or `null` if it is not UTF-8. */
   readonly text: string | null
+  /** The end of JSON that was cut off, which is not a part of `text`. */
+  readonly rest: string
   readonly start: Uint8Array
   /** The version of the value, as an entity tag. */
   readonly tag: string | null
@@ -58,11 +60,15 @@ export async function readStart(response: Response, type: ShownType): Promise<Sh
   void reader.cancel()
   const read = start.subarray(0, Math.min(length, MAX_BYTES))
   const text = decode(read, isComplete)
-  const json = type === 'string' || text === null ? null : isComplete ? text : firstItems(text)
+  const isJson = type !== 'string' && text !== null
+  // The items of a collection, such as the entries of a stream, are shown only as a whole.
+  const cut = isJson && !isComplete ? firstItems(text, type === 'json' ? Number.POSITIVE_INFINITY : 1) : null
+  const json = isJson && isComplete ? text : (cut?.json ?? null)
   return {
     kind: json !== null ? 'json' : text === null ? 'bytes' : 'text',
     isComplete,
     text: json !== null && type === 'stream' ? streamByIds(json) : (json ?? text),
+    rest: cut?.rest ?? '',
     start: read,
     tag: response.headers.get('etag'),
   }
@@ -87,7 +93,7 @@ interface ValueProps {
 }
 
 export function ValueView({ value, database, name }: ValueProps): JSX.Element {
-  const { kind, isComplete, text, start } = value
+  const { kind, isComplete, text, rest, start } = value
   // The page is rendered every second. The tree is memoized, so that Preact does not compare it
   // again each time.
   const tree = useMemo(() => kind === 'json' && <Tree key={text} value={sourceTree(text ?? 'null')} />, [kind, text])
@@ -95,6 +101,7 @@ export function ValueView({ value, database, name }: ValueProps): JSX.Element {
     <>
       {!isComplete && <p class="dim">Showing the first {bytes(start.length)}.</p>}
       {kind === 'json' && <div class="tree">{tree}</div>}
+      {rest !== '' && <pre class="dim">{rest}…</pre>}
       {kind === 'text' && <pre>{text}</pre>}
       {kind === 'bytes' && (
         <>
@@ -103,7 +110,7 @@ export function ValueView({ value, database, name }: ValueProps): JSX.Element {
         </>
       )}
       {(!isComplete || kind === 'bytes') && (
-        <a class="btn" href={urlOf(keyPath('/v1', database, name))} download={name}>
+        <a class="btn" href={urlOf(keyPath('value', database, name))} download={name}>
           Download the value
         </a>
       )}

@@ -30,9 +30,9 @@ import { commandErrorBody, errorBody, toCacheError } from './error-response.ts'
 import type { HttpCounters, HttpRoute } from './http-stats.ts'
 import { isPlainString, valueAsJson } from './json/json-text.ts'
 import { JSON_TYPE, TEXT_TYPE } from './request/media-type.ts'
-import { DATABASE, type Parameter, TTL } from './request/parameter.ts'
+import { DATABASE, KEY_IN_QUERY, type Parameter, TTL } from './request/parameter.ts'
 import { RequestGuard } from './request/request-guard.ts'
-import { keyOf, localTarget, pathOf, Query } from './request/request-target.ts'
+import { checkedKey, keyOf, localTarget, pathOf, Query } from './request/request-target.ts'
 import { bodyOf, type CheckedRoute, refusalOfHead } from './request/route-check.ts'
 import type { HttpRequest } from './wire/request.ts'
 
@@ -276,12 +276,13 @@ export class Exchange implements Requester {
     return this.#cache
   }
 
-  /** Returns the key in the path. Throws `KEY_INVALID`. */
+  /** Returns the key in the path, or in the query if the path has none. Throws `KEY_INVALID`. */
   key(maxBytes: number = this.context.cache.limits.maxKeyBytes): Buffer {
+    if (this.#served.prefix === '') return checkedKey(Buffer.from(this.text(KEY_IN_QUERY) ?? ''), maxBytes)
     return keyOf(this.pathParameter, maxBytes)
   }
 
-  /** Returns an operation on the key in the path. Each call reuses the same object. */
+  /** Returns an operation on the key of the request. Each call reuses the same object. */
   operation(code: Op): Operation {
     return this.#operation.reset(code).setKey(this.key())
   }

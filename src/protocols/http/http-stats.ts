@@ -30,6 +30,8 @@ const HTTP_ROUTES = [
   '/console/{file}',
   '/console/overview',
   '/console/keys',
+  '/console/value',
+  '/console/explain',
   '/explain/{key}',
   '/top',
   'other',

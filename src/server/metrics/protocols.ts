@@ -34,6 +34,8 @@ const OPERATING_ROUTES: readonly HttpRoute[] = [
   '/console/{file}',
   '/console/overview',
   '/console/keys',
+  '/console/value',
+  '/console/explain',
   '/explain/{key}',
   '/top',
   '/docs',

@@ -130,6 +130,8 @@ export const MAX_STALE: Parameter<number> = {
 
 export const PREFIX = bytesParameter('prefix', 'The beginning of the key.')
 export const SUFFIX = bytesParameter('suffix', 'The end of the key.')
+/** The key of a route whose path has no parameter. `Exchange.key()` reads it. */
+export const KEY_IN_QUERY = bytesParameter('key', 'The key.')
 
 const TAG_LIMITS = `Up to ${MAX_TAGS} tags of up to ${MAX_TAG_BYTES} bytes, separated by commas.`
 

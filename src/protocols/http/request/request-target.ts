@@ -26,7 +26,11 @@ export function pathOf(target: string): string {
 
 /** Decodes a key of a path: 1 to `maxKeyBytes` bytes of UTF-8, which may contain slashes. */
 export function keyOf(encoded: string, maxKeyBytes: number): Buffer {
-  const key = encoded.includes('%') ? decodeKey(encoded) : Buffer.from(encoded, 'latin1')
+  return checkedKey(encoded.includes('%') ? decodeKey(encoded) : Buffer.from(encoded, 'latin1'), maxKeyBytes)
+}
+
+/** Returns `key`, or throws `KEY_INVALID` if it is empty or too long. */
+export function checkedKey(key: Buffer, maxKeyBytes: number): Buffer {
   if (key.length === 0) throw new CacheError('KEY_INVALID', 'the key is empty')
   if (key.length > maxKeyBytes) {
     throw new CacheError('KEY_INVALID', `the key has ${key.length} bytes, over maxKeyBytes (${maxKeyBytes})`)

@@ -73,6 +73,7 @@ const LIST_EXAMPLE = {
   isComplete: true,
   cursor: null,
   mayWrite: true,
+  mayCreate: true,
   databases: [1, 0],
 }
 

@@ -5,6 +5,7 @@
  */
 
 import { isUtf8 } from 'node:buffer'
+import { WRITES } from '../../../access/index.ts'
 import type { ScanPage, ScanQuery } from '../../../cache/cache.ts'
 import { promised } from '../../../cache/promises.ts'
 import { type Entry, NEVER } from '../../../model/entry.ts'
@@ -63,6 +64,7 @@ export async function sendKeyList(
     isComplete,
     cursor: hasMore && last !== undefined ? cursorAfter(Buffer.from(last.key)) : null,
     mayWrite: user.mayRun('set') && (user.writesAllKeys || shown.some(({ key }) => user.mayWrite(Buffer.from(key)))),
+    mayCreate: user.mayRun('set') && user.rules.keys.some(({ access }) => (access & WRITES) !== 0),
     databases: query.after == null ? await exchange.cache.sizes() : [],
   }
   exchange.send(200, JSON_TYPE, JSON.stringify(list))

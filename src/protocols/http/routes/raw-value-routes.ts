@@ -85,7 +85,7 @@ export function rawValueRoutes(parts: RouteParts): Route[] {
     responses: [{ status: 200, description: 'The value was stored.', contents: [OK], headers: TAG }],
     errors: ['PRECONDITION_FAILED', 'VALUE_TOO_LARGE', 'OUT_OF_MEMORY', ...BODY_ERRORS, ...WRITE_ERRORS],
     work: 'constant',
-    handle: (exchange, body) => put(parts, exchange, body),
+    handle: (exchange, body) => put(parts, exchange, body, writeIf),
   })
   const flushRoute = (method: Method, operationId: string): Route => ({
     method,
@@ -224,7 +224,13 @@ function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry,
   }
 }
 
-async function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): Promise<void> {
+/** Stores the body of a request. `write` checks its preconditions and executes the operation. */
+export async function put(
+  { cache }: RouteParts,
+  exchange: Exchange,
+  body: Buffer,
+  write: typeof writeIf,
+): Promise<void> {
   const { maxValueBytes } = cache.limits
   // Allocate a new `Operation` instead of using the exchange's reusable one, which would keep the
   // value in memory while the connection is idle.
@@ -249,7 +255,7 @@ async function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): Pro
   if (body.length > maxValueBytes) {
     throw new CacheError('VALUE_TOO_LARGE', `the value has ${body.length} bytes, over maxValueBytes (${maxValueBytes})`)
   }
-  const tag = await writeIf(exchange.cache, operation, preconditions)
+  const tag = await write(exchange.cache, operation, preconditions)
   exchange.header('etag', tag ?? '').sendText(200, 'OK')
 }
 

@@ -3,6 +3,7 @@
 import type { ServedRoute } from '../exchange.ts'
 import { batchRoutes } from './batch-routes.ts'
 import { clusterRoutes } from './cluster-routes.ts'
+import { consoleKeyRoutes } from './console-key-routes.ts'
 import { consoleRoutes } from './console-routes.ts'
 import { docsRoutes } from './docs-routes.ts'
 import { INVALIDATION_ROUTES } from './invalidation-routes.ts'
@@ -55,7 +56,7 @@ export class RouteTable {
       ...clusterRoutes(parts),
       ...consoleRoutes(parts),
     ]
-    this.paths = byPath([...documented, ...docsRoutes(documented, version)])
+    this.paths = byPath([...documented, ...consoleKeyRoutes(parts, documented), ...docsRoutes(documented, version)])
     const rankOf = ({ prefix }: RoutePath): number => (prefix === '' ? Number.MIN_SAFE_INTEGER : -prefix.length)
     const ordered = [WHOLE_SERVER, ...this.paths].sort((a, b) => rankOf(a) - rankOf(b))
     this.#byInitial = Map.groupBy(ordered, ({ path }) => initialOf(path))

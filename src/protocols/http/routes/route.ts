@@ -61,6 +61,8 @@ export interface Route {
   readonly permission: Permission | null
   readonly operationId: string
   readonly tag: string
+  /** Whether the route serves only the console, and so is left out of the documentation. */
+  readonly isUnlisted?: boolean
   /** The title of the route in the OpenAPI document: one sentence without a full stop. */
   readonly summary: string
   readonly description?: string

@@ -13,7 +13,9 @@ import { httpServer } from '../harness.ts'
 const test = suite<{ server: HttpServer; port: number }>('console routes')
 
 test.before.each(async (context) => {
-  const access = accessWith('user default on nopass ~* +@all\nuser reader on >pass %R~a* +search +explain +top +set')
+  const access = accessWith(
+    'user default on nopass ~* +@all\nuser reader on >pass %R~a* +search +explain +top +set\nuser writer on >pass ~mine:* +search +set',
+  )
   context.server = httpServer({ cache: localCache().cache, access })
   context.port = await context.server.listen('127.0.0.1', 0)
   await call(context.port, '/set?ttl=1h', { body: '{"a1":{"x":1},"a2":"text","b1":3}' })
@@ -22,6 +24,7 @@ test.before.each(async (context) => {
 test.after.each(({ server }) => server.close(0))
 
 const LOGIN = { headers: { authorization: `Basic ${Buffer.from('reader:pass').toString('base64')}` } }
+const WRITER = { authorization: `Basic ${Buffer.from('writer:pass').toString('base64')}` }
 
 test('a list has a part of the keys, and the number of all', async ({ port }) => {
   const get = async (query: string): Promise<KeyList> => JSON.parse((await call(port, `/console/keys?${query}`)).text)
@@ -77,6 +80,32 @@ test('users see only the keys that they may read', async ({ port }) => {
   assert.is((await call(port, '/explain/b1', LOGIN)).status, 403)
   assert.equal([(await call(port, '/top')).status, (await call(port, '/top', LOGIN)).status], [200, 403])
   assert.is((await call(port, '/console/overview', LOGIN)).status, 403)
+})
+
+test('a user who may write some keys may create one, also if no key matches', async ({ port }) => {
+  const mayCreate = async (options: object): Promise<boolean> =>
+    (JSON.parse((await call(port, '/console/keys', options)).text) as KeyList).mayCreate
+  assert.equal([await mayCreate({ headers: WRITER }), await mayCreate(LOGIN)], [true, false])
+})
+
+test('a key in the query has the limits and permissions of a key in the path', async ({ port }) => {
+  assert.is((await call(port, '/console/value?key=..', { method: 'PUT', body: 'dots' })).status, 200)
+  assert.is((await call(port, '/get', { body: '[".."]' })).text, '{"..":"dots"}')
+  for (const query of ['', '?key=', `?key=${'x'.repeat(8193)}`])
+    assert.match((await call(port, `/console/value${query}`, { method: 'DELETE' })).text, 'key_invalid')
+  const status = async (path: string): Promise<number> => (await call(port, `/console/${path}`, LOGIN)).status
+  assert.equal(await Promise.all(['explain?key=a1', 'explain?key=b1', 'value?key=a1'].map(status)), [200, 403, 403])
+})
+
+test('a repeated write of the console succeeds only for the same value, and for a user who may read it', async ({
+  port,
+}) => {
+  const create = async (body: string, headers: object = {}): Promise<number> => {
+    const options = { method: 'PUT', body, headers: { 'if-none-match': '*', ...headers } }
+    return (await call(port, '/console/value?key=mine:1', options)).status
+  }
+  assert.equal([await create('1', WRITER), await create('1'), await create('2')], [200, 200, 412])
+  assert.equal([await create('1', { 'content-type': 'application/json' }), await create('1', WRITER)], [412, 412])
 })
 
 test.run()
