@@ -103,7 +103,7 @@ const NOT_CI = [
   'test/simulation/chaos-4.',
 ]
 
-/** The files of `NOT_CI` that belong to `ci` all the same. They are short, and need no browser. */
+/** The files of `NOT_CI` that belong to `ci` all the same. They are short, and need no root. */
 export const ALSO_CI = [
   'test/integration/acl-differential.test.ts',
   'test/integration/alerts.test.ts',
@@ -113,6 +113,7 @@ export const ALSO_CI = [
   'test/integration/client-readme.test.ts',
   'test/integration/dev-cluster.test.ts',
   'test/integration/collection-keys-differential.test.ts',
+  'test/integration/console-changes.test.ts',
   'test/integration/dashboard.test.ts',
   'test/integration/figures.test.ts',
   'test/integration/group-differential.test.ts',
@@ -120,6 +121,7 @@ export const ALSO_CI = [
   'test/integration/hyperloglog-differential.test.ts',
   'test/integration/largest-values.test.ts',
   'test/integration/list-differential.test.ts',
+  'test/integration/logins.test.ts',
   'test/integration/node-client.test.ts',
   'test/integration/pubsub-differential.test.ts',
   'test/integration/resp-differential.test.ts',
@@ -129,6 +131,7 @@ export const ALSO_CI = [
   'test/integration/stock-clients.test.ts',
   'test/integration/stop-under-load.test.ts',
   'test/integration/stream-differential.test.ts',
+  'test/integration/tls.test.ts',
   'test/integration/varnish.test.ts',
   'test/namespaces/history.test.ts',
 ]
