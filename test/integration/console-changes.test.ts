@@ -230,6 +230,8 @@ test('a change whose response is lost has an unknown outcome', async () => {
 })
 
 test('a write that the browser repeats is no conflict, in whichever form the member stores it', async () => {
+  // Chromium repeats a request only if it has used the connection before.
+  const savedOrUnknown = /^$|^The outcome is unknown/
   for (const [i, [json, expected]] of (
     [
       ['[1]\n', '[1]'],
@@ -242,11 +244,13 @@ test('a write that the browser repeats is no conflict, in whichever form the mem
     cutOnce()
     await browser.click(SAVE)
     await appears('[role=alert], .value pre, .tree')
-    assert.equal([await text('[role=alert]'), await stored('twice'), spoil], ['', expected, null])
+    assert.match(await text('[role=alert]'), savedOrUnknown)
+    assert.equal([await stored('twice'), spoil], [expected, null])
     cutOnce()
     await create(`again:${i}`, 'application/json', json)
     await browser.until('document.querySelector("dialog[open] .bad")?.innerText !== ""')
-    assert.equal([await text('dialog[open] .bad'), await stored(`again:${i}`), spoil], ['', expected, null])
+    assert.match(await text('dialog[open] .bad'), savedOrUnknown)
+    assert.equal([await stored(`again:${i}`), spoil], [expected, null])
   }
 })
 
