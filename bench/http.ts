@@ -38,7 +38,7 @@ export interface HttpSubjects {
 export async function measureHttp(
   plan: Plan,
   { jackdaw, rival, ceiling }: HttpSubjects,
-  notes: readonly string[],
+  leftOut: readonly string[],
 ): Promise<Section> {
   const samples = new Samples<Sample>()
   const subjects = [ceiling, rival, jackdaw].filter((subject) => subject !== null)
@@ -87,7 +87,8 @@ export async function measureHttp(
       ...(rival === null ? [] : [row(GET_LARGE, rival, null)]),
       row(GET_LARGE, jackdaw, rival),
     ],
-    notes,
+    leftOut,
+    notes: [],
     chart: { name: 'Requests per second over HTTP', file: 'throughput-http.svg', svg: throughputChart(names, bars) },
   }
 }

@@ -32,7 +32,8 @@ export function scenarioSection(file: string): Section {
       if (error === null && noticed.length === 0) return []
       return [[name, error === null ? 'yes' : '**no**', noticed.join('<br>')]]
     }),
-    notes: leftOut.map(({ name, reason }) => `Left out: ${name} (${reason}).`),
+    leftOut: leftOut.map(({ name, reason }) => `${name} (${reason})`),
+    notes: [],
   }
 }
 

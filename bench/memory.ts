@@ -36,7 +36,7 @@ const WHAT = 'entries'
 export async function measureMemory(
   plan: Plan,
   subjects: readonly [MemorySubject, ...MemorySubject[]],
-  notes: readonly string[],
+  leftOut: readonly string[],
 ): Promise<Section> {
   const entries = plan.quick ? QUICK_ENTRIES : ENTRIES
   const samples = new Samples<Held>()
@@ -69,7 +69,8 @@ export async function measureMemory(
       '(resident memory when full - when empty after a warm-up) / entries. No search has built an index.',
     head: ['', 'bytes per entry', 'x the better of the others', 'empty, MiB', 'full, MiB'],
     rows: [...rivals, jackdaw].map(row),
-    notes,
+    leftOut,
+    notes: [],
   }
 }
 

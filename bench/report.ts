@@ -6,7 +6,9 @@ export interface Section {
   readonly text: string
   readonly head: readonly string[]
   readonly rows: readonly (readonly string[])[]
-  /** The skipped measurements, with reasons. */
+  /** What did not run, and why. */
+  readonly leftOut?: readonly string[]
+  /** Paragraphs below the table. */
   readonly notes: readonly string[]
   /** An image, which is written next to the page. */
   readonly chart?: { readonly name: string; readonly file: string; readonly svg: string }
@@ -14,9 +16,10 @@ export interface Section {
 
 const NOTHING = '-'
 
-export function sectionText({ title, text, head, rows, notes, chart }: Section): string {
+export function sectionText({ title, leftOut = [], text, head, rows, notes, chart }: Section): string {
   const image = chart === undefined ? [] : [`![${chart.name}](${chart.file})`]
-  return [`### ${title}`, wrapped(text), ...image, tableText(head, rows), ...notes.map(wrapped)].join('\n\n')
+  const introduction = [...leftOut.map((what) => `Left out: ${what}.`), text].map(wrapped)
+  return [`### ${title}`, ...introduction, ...image, tableText(head, rows), ...notes.map(wrapped)].join('\n\n')
 }
 
 function tableText(head: Section['head'], rows: Section['rows']): string {

@@ -63,7 +63,7 @@ const LARGE_KINDS: readonly Kind[] = ['SET', 'GET'].map((command) => ({
 export async function measureResp(
   plan: Plan,
   subjects: readonly [Subject, ...Subject[]],
-  notes: readonly string[],
+  leftOut: readonly string[],
 ): Promise<Section> {
   const samples = new Samples<Sample>()
   const requestsOf = (kind: Kind): number => (plan.quick ? kind.quickRequests : kind.requests)
@@ -107,7 +107,8 @@ export async function measureResp(
       ...each((name) => decimals(samples.median(what, name, p99), 2)),
       ...each((name) => decimals(samples.median(what, name, cpu), 2)),
     ]),
-    notes,
+    leftOut,
+    notes: [],
     chart: {
       name: 'Requests per second over RESP',
       file: 'throughput-resp.svg',

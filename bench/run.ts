@@ -56,16 +56,16 @@ const MOST_ROUNDS = 100
 const BENCHMARKS: Readonly<Record<string, (plan: Plan) => Promise<Section | null>>> = {
   async resp(plan) {
     if (!has('redis-benchmark')) return null
-    const { installed, notes } = installedRivals('valkey-server')
-    return measureResp(plan, [jackdaw('resp'), ...(installed.has('valkey-server') ? [valkeyServer()] : [])], notes)
+    const { installed, leftOut } = installedRivals('valkey-server')
+    return measureResp(plan, [jackdaw('resp'), ...(installed.has('valkey-server') ? [valkeyServer()] : [])], leftOut)
   },
 
   async http(plan) {
     if (!has('wrk')) return null
-    const { installed, notes } = installedRivals('go', 'nginx')
+    const { installed, leftOut } = installedRivals('go', 'nginx')
     const rival = installed.has('go') ? await goServer() : null
     const ceiling = installed.has('nginx') ? nginx(JSON.stringify(HTTP_VALUE)) : null
-    return measureHttp(plan, { jackdaw: jackdaw('http'), rival, ceiling }, notes)
+    return measureHttp(plan, { jackdaw: jackdaw('http'), rival, ceiling }, leftOut)
   },
 
   async neighbours(plan) {
@@ -85,10 +85,10 @@ const BENCHMARKS: Readonly<Record<string, (plan: Plan) => Promise<Section | null
   },
 
   memory(plan) {
-    const { installed, notes } = installedRivals('valkey-server', 'memcached')
+    const { installed, leftOut } = installedRivals('valkey-server', 'memcached')
     const valkey = installed.has('valkey-server') ? [{ ...valkeyServer(), dialect: REDIS }] : []
     const memcache = installed.has('memcached') ? [{ ...memcached(), dialect: MEMCACHED }] : []
-    return measureMemory(plan, [{ ...jackdaw('resp'), dialect: REDIS }, ...valkey, ...memcache], notes)
+    return measureMemory(plan, [{ ...jackdaw('resp'), dialect: REDIS }, ...valkey, ...memcache], leftOut)
   },
 
   async paced(plan) {
@@ -195,15 +195,15 @@ function hasNetwork(): boolean {
   return reason === null
 }
 
-/** Returns the installed programs, and a note for each missing one. */
+/** Returns the installed programs, and a message for each missing one. */
 function installedRivals(...rivals: readonly Program[]): {
   readonly installed: ReadonlySet<Program>
-  readonly notes: string[]
+  readonly leftOut: string[]
 } {
   for (const rival of rivals) used.add(rival)
   const installed = new Set(rivals.filter(isInstalled))
-  const notes = rivals.filter((rival) => !installed.has(rival)).map((rival) => `Left out: ${missingMessage(rival)}.`)
-  return { installed, notes }
+  const leftOut = rivals.filter((rival) => !installed.has(rival)).map(missingMessage)
+  return { installed, leftOut }
 }
 
 function wholeRounds(given: string): number {

@@ -37,9 +37,9 @@ test('a page without both markers in order is an error', () => {
     assert.throws(() => withReport(page, 'bench', 'new'), /each once/)
 })
 
-test('a section has a heading, a description, a table and notes', () => {
-  const section = { title: 'T', text: 'How.', head: ['', 'a'], rows: [['r', '1']], notes: ['Left out: x.'] }
-  assert.is(sectionText(section), '### T\n\nHow.\n\n|  | a |\n|---|---|\n| r | 1 |\n\nLeft out: x.')
+test('a section says first what did not run, and ends with its notes', () => {
+  const section = { title: 'T', text: 'How.', head: ['', 'a'], rows: [['r', '1']], leftOut: ['x'], notes: ['N.'] }
+  assert.is(sectionText(section), '### T\n\nLeft out: x.\n\nHow.\n\n|  | a |\n|---|---|\n| r | 1 |\n\nN.')
 })
 
 test('numbers have a suitable precision', () => {
