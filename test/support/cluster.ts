@@ -236,6 +236,8 @@ export class Cluster {
     replication.write = (entry, slot, ...rest) => {
       for (const other of this.instances.values()) {
         const { borrower, replication: theirs } = other.node.internals
+        // `find` would let an old primary notice its pause while it is still paused.
+        if (theirs.isPrimary(slot)) continue
         if (borrower.find(slot, entry.key, entry.keyStart, entry.keyEnd, Number.POSITIVE_INFINITY) === null) continue
         if (theirs.route(slot) === name) throw new Error(`${name} writes ${entry.keyBytes()}, lent to ${other.name}`)
       }

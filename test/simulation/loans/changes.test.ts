@@ -3,7 +3,7 @@ import '../../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Marks } from '../../../src/cache/loans/marks.ts'
-import { READ_LEASE_MS, SLOW_PENALTY_MS } from '../../../src/cache/loans/options.ts'
+import { BORROW_INTERVAL_MS, READ_LEASE_MS, SLOW_PENALTY_MS } from '../../../src/cache/loans/options.ts'
 import type { Operation, Outcome } from '../../../src/cache/operation.ts'
 import type { Done } from '../../../src/model/errors.ts'
 import { slotOf } from '../../../src/model/slot.ts'
@@ -232,6 +232,7 @@ test('a locked key is not lent', () => {
   scene.say(scene.primary, [`SET ${scene.tag} old`, `SET ${scene.tag}next v`])
   scene.borrow(`${scene.tag}next`)
   const slots = [slotOf(Buffer.from(scene.tag))]
+  scene.clock.advance(BORROW_INTERVAL_MS)
   scene.loan(scene.tag)
   scene.loan(scene.tag)
   scene.primary.node.internals.replication.lockSlots(slots)
