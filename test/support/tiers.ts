@@ -92,13 +92,14 @@ export const NOT_QUICK = [
 ]
 
 /**
- * What does not fit into the time of CI: real processes, the long model check, and the seeds 39 to
- * 200.
+ * What does not fit into the time of CI: real processes, the long model check, the mutants, and the
+ * seeds 39 to 200.
  */
 const NOT_CI = [
   'test/model-check/',
   'test/integration/',
   'test/namespaces/',
+  'test/simulation/mutants',
   'test/simulation/chaos-3.',
   'test/simulation/chaos-4.',
 ]
@@ -106,7 +107,6 @@ const NOT_CI = [
 /** The files of `NOT_CI` that belong to `ci` all the same. They are short, and need no root. */
 export const ALSO_CI = [
   'test/integration/acl-differential.test.ts',
-  'test/integration/alerts.test.ts',
   'test/integration/cli/login.test.ts',
   'test/integration/cli/rdb-file.test.ts',
   'test/integration/cli/terminal.test.ts',
