@@ -15,11 +15,11 @@ test('quick and added together have all files', () => {
   assert.equal([...new Set([...filesOf('quick'), ...filesOf('added')])].sort(), filesOf('all').sort())
 })
 
-test('ci has all of quick, and leaves out only real processes, the model check and further seeds', () => {
+test('ci has all of quick, and leaves out only real processes, the model check, the mutants and further seeds', () => {
   const [quick, ci] = [filesOf('quick'), filesOf('ci')]
   for (const file of filesOf('all').filter((file) => !ci.includes(file))) {
     assert.not.ok(quick.includes(file), file)
-    assert.match(file, /^test\/(integration\/|model-check\/|namespaces\/|simulation\/chaos-[34]\.)/)
+    assert.match(file, /^test\/(integration\/|model-check\/|namespaces\/|simulation\/(mutants-|chaos-[34]\.))/)
   }
 })
 
