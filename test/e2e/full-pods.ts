@@ -13,6 +13,7 @@ export interface Fullness {
   readonly pod: string
   readonly alive: number
   readonly changes: number
+  readonly failedOver: number
   readonly entries: number
   readonly evictions: number
   readonly bytes: number
@@ -90,6 +91,7 @@ export async function fullness(kube: Kube): Promise<readonly Fullness[]> {
         pod,
         alive: figure('jackdaw_members', 'state="alive"'),
         changes: figure('jackdaw_member_changes_total'),
+        failedOver: figure('jackdaw_slots_failed_over_total'),
         entries: figure('jackdaw_entries'),
         evictions: figure('jackdaw_evictions_total'),
         bytes: figure('jackdaw_memory_bytes'),

@@ -52,8 +52,9 @@ export const overloaded: Scenario = {
       await requireCalm('after the overload')
 
       const after = await requireFull(context, kube, 'after the overload')
-      if (after.some(({ changes }, i) => changes !== before[i]?.changes))
-        throw new Error(`the members changed: ${JSON.stringify(after)}`)
+      // If the load shares the pods' cores, a pod can stall for a second, and be suspected briefly.
+      if (after.some(({ failedOver }, i) => failedOver !== before[i]?.failedOver))
+        throw new Error(`slots have failed over: ${JSON.stringify(after)}`)
       const missing = keys - (await countKeys(client))
       const evicted = after.reduce((sum, { evictions }, i) => sum + evictions - (before[i]?.evictions ?? 0), 0)
       note('keys missing after the overload', `${missing} of ${keys}, with ${evicted} evictions`)
