@@ -4,8 +4,11 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { PartRunner } from '../../src/cache/locks/primary/part-runner.ts'
+import { MAX_CALL_PARTS } from '../../src/cache/options.ts'
 import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { type Cluster, cluster, get, set } from '../support/cluster.ts'
+import { multi, TransactionScene } from '../support/transaction-scene.ts'
 import { Workload } from '../support/workload.ts'
 
 const test = suite('simulation: all slots')
@@ -119,6 +122,24 @@ test('a primary evicts for a smaller replica, and sends it no snapshots afterwar
   assert.is(large.node.stats().replication.snapshotEntriesTotal, 0)
   assert.is(small.node.stats().store.entries, written - evictedTotal)
   run.close()
+})
+
+test('a bulk transaction reaches its primaries in short calls', () => {
+  const scene = new TransactionScene('cache')
+  const sets = Array.from({ length: 6000 }, (_, i) => `SET key${i} ${'x'.repeat(200)}`)
+  const { execute } = PartRunner.prototype
+  const counts: number[] = []
+  PartRunner.prototype.execute = function (lock, parts, ...rest) {
+    counts.push(parts.length)
+    execute.call(this, lock, parts, ...rest)
+  }
+  try {
+    assert.is(scene.last(scene.members[0], ...multi(...sets)), `*6000${' +OK'.repeat(6000)}`)
+  } finally {
+    PartRunner.prototype.execute = execute
+  }
+  assert.is(Math.max(...counts), MAX_CALL_PARTS)
+  scene.run.close()
 })
 
 test.run()

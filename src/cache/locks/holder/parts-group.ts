@@ -17,7 +17,7 @@ import { CacheError } from '../../../model/errors.ts'
 import { SlotSet } from '../../../model/slot-set.ts'
 import { notConfirmed, unchangedError } from '../../execute/executor.ts'
 import { AckMode } from '../../operation.ts'
-import { LOCK_RETRY_MS, MAX_GROUP_BYTES, MAX_GROUP_RESULT_BYTES } from '../../options.ts'
+import { LOCK_RETRY_MS, MAX_CALL_PARTS, MAX_GROUP_BYTES, MAX_GROUP_RESULT_BYTES } from '../../options.ts'
 import { type CallDone, gather } from '../../remote/member-calls.ts'
 import { PARTS, type PartResults, type PartsCall, type PartsResponse, type SentPart } from '../../remote/part-calls.ts'
 import { MAX_UNIT_RESULT_BYTES } from '../../response-room.ts'
@@ -190,7 +190,9 @@ export class PartsGroup extends GroupRun<PartsShare> implements Writer<PartsShar
     }
     const { forwardTimeoutMs } = this.uses.context
     const withLock = this.#withLock
-    const parts = sectionOf(share.parts, share.next)
+    // A small share begins with one call, which the primary can add to the commit record.
+    const isWhole = share.next === 0 && share.bytes <= MAX_GROUP_BYTES
+    const parts = sectionOf(share.parts, share.next, isWhole ? share.parts.length : MAX_CALL_PARTS)
     const call = { ...this.#callOf(share, parts, share.next + parts.length < share.parts.length), record }
     const timeoutMs =
       withLock === null ? forwardTimeoutMs : lockTimeoutMs(withLock.fields.waitMs ?? 0) + forwardTimeoutMs / 2
@@ -293,10 +295,10 @@ export class PartsGroup extends GroupRun<PartsShare> implements Writer<PartsShar
   }
 }
 
-/** Returns the parts for one call, from the index `first` on. */
-function sectionOf(parts: readonly JobPart[], first: number): JobPart[] {
+/** Returns up to `most` parts for one call, from the index `first` on. */
+function sectionOf(parts: readonly JobPart[], first: number, most: number = parts.length): JobPart[] {
   let end = first
-  for (let bytes = 0; end < parts.length; end++) {
+  for (let bytes = 0; end < Math.min(parts.length, first + most); end++) {
     bytes += (parts[end] as JobPart).part.bytes
     if (bytes > MAX_GROUP_BYTES && end > first) break
   }
