@@ -149,6 +149,8 @@ async function main(settings: Settings): Promise<void> {
       const succeeded = await attempt(scenario, settings, kube, report)
       if (succeeded) passed++
       else failed++
+      // A run of hours that is interrupted keeps its results.
+      if (settings.reportPath !== null) report.write(settings.reportPath)
       if (!succeeded && scenario.foundation) groundless = `it stands on "${scenario.name}", which failed`
     }
     await kube.dropNamespace(NAMESPACE)
