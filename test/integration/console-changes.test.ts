@@ -4,7 +4,7 @@
  */
 
 import { once } from 'node:events'
-import { createServer, request, type Server, type ServerResponse } from 'node:http'
+import { createServer, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -30,6 +30,8 @@ let proxy: Server
 let spoil: ((response: ServerResponse) => void) | null = null
 /** The proxy holds the response to a change until this promise is resolved. */
 let held = Promise.resolve()
+/** The proxy calls it with each response to a read, before it passes it on. */
+let meddle: (response: IncomingMessage, path: string) => unknown = () => {}
 
 const stored = async (key: string): Promise<string> => (await call(member.ports.http, `/v1/${key}`)).text
 const text = async (selector: string): Promise<string> => (await browser.texts(selector)).join()
@@ -41,7 +43,8 @@ async function put(key: string, body: string, type = 'text/plain'): Promise<void
   await call(member.ports.http, `/v1/${key}`, { method: 'PUT', body, headers: { 'content-type': type } })
 }
 
-async function openKey(prefix: string): Promise<void> {
+async function openKey(prefix: string, meddler: typeof meddle = () => {}): Promise<void> {
+  meddle = meddler
   browser.agrees = true
   held = Promise.resolve()
   await browser.open('about:blank')
@@ -124,8 +127,7 @@ test.before(async () => {
     const forwarded = request({ host: '127.0.0.1', port: member.ports.http, method, path, headers }, (response) => {
       if (spoil === null || method === 'GET') {
         const pass = (): unknown => response.pipe(outgoing.writeHead(response.statusCode as number, response.headers))
-        if (method === 'GET') pass()
-        else void held.then(pass)
+        void Promise.resolve(method === 'GET' ? meddle(response, path as string) : held).then(pass)
       } else {
         response.resume()
         spoil(outgoing)
@@ -203,6 +205,61 @@ test('Save keeps the white space of JSON', async () => {
   }
 })
 
+test('Save keeps JSON as JSON, also a string or an object that HTTP would store as text', async () => {
+  for (const json of ['"hello"', '{"$base64":"aGk="}']) {
+    await put('typed', '[]', 'application/json')
+    await openKey('typed')
+    await edit(json)
+    await browser.click(SAVE)
+    await until(async () => (await stored('typed')) !== '[]')
+    assert.equal([await stored('typed'), (await explained('typed'))?.type], [json, 'json'])
+  }
+})
+
+test('Save keeps the type of the value that it has shown, if the key changed while it was opened', async () => {
+  await put('retyped', 'text')
+  await openKey(
+    'retyped',
+    (_, path) => path.startsWith('/console/explain') && put('retyped', '[1]', 'application/json'),
+  )
+  meddle = () => {}
+  await edit('[2]')
+  await browser.click(SAVE)
+  await until(async () => (await stored('retyped')) === '[2]')
+  assert.is((await explained('retyped'))?.type, 'json')
+})
+
+test('behind a proxy that removes entity tags, Save overwrites no newer value', async () => {
+  await put('proxied', 'old')
+  // Envoy does this when it compresses a response.
+  await openKey('proxied', ({ headers }) => headers['cache-control']?.includes('no-transform') || delete headers.etag)
+  await edit('mine')
+  await put('proxied', 'newer')
+  await browser.click(SAVE)
+  await appears('[role=alert], .value pre')
+  assert.is(await stored('proxied'), 'newer')
+  await openKey('proxied', ({ headers }) => delete headers.etag)
+  assert.match(await text('.head > .actions > .dim'), 'Not editable: a proxy has removed its ETag.')
+})
+
+test('a change that fails after Back has closed its dialog is reported', async () => {
+  await put('away:1', 'value')
+  await openKey('away')
+  await browser.evaluate('location.hash = "#keys/away:"')
+  await browser.until('document.querySelector(".found code")?.innerText === "away:"')
+  await askToDeleteAll()
+  const response = new Promise<ServerResponse>((resolve) => {
+    spoil = resolve
+  })
+  await browser.click('dialog[open] .main')
+  const pending = await response
+  spoil = null
+  await browser.evaluate('history.back()')
+  await browser.until('document.querySelector("dialog[open]") === null')
+  pending.writeHead(503).end()
+  await until(() => /^Delete 1 key: .*503/.test(browser.alerts.join()), 'the alert')
+})
+
 test('a change whose response is lost has an unknown outcome', async () => {
   const save = async (): Promise<void> => {
     await edit('new')
@@ -235,7 +292,7 @@ test('a write that the browser repeats is no conflict, in whichever form the mem
   for (const [i, [json, expected]] of (
     [
       ['[1]\n', '[1]'],
-      ['"\\u0061"', 'a'],
+      [' "\\u0061"', '"\\u0061"'],
     ] as const
   ).entries()) {
     await put('twice', '[]', 'application/json')
@@ -258,6 +315,15 @@ test('New key does not claim a key that had the same value before', async () => 
   await put('same', 'value')
   await openKey('same')
   await create('same', 'text/plain', 'value')
+  await browser.until('document.querySelector("dialog[open] .bad")?.innerText !== ""')
+  assert.is(await text('dialog[open] .bad'), 'This key already exists.')
+})
+
+test('New key does not claim a key that gets the same value and an expiry after its check', async () => {
+  await put('raced', 'value')
+  await openKey('raced')
+  meddle = (_, path) => path.startsWith('/console/explain') && put('raced:new?ttl=1h', 'value')
+  await create('raced:new', 'text/plain', 'value')
   await browser.until('document.querySelector("dialog[open] .bad")?.innerText !== ""')
   assert.is(await text('dialog[open] .bad'), 'This key already exists.')
 })

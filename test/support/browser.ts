@@ -35,6 +35,8 @@ export class Browser {
   /** The text of every `confirm`, and the answer that the next one gets. */
   readonly questions: string[] = []
   agrees = true
+  /** The text of every `alert`. */
+  readonly alerts: string[] = []
   readonly #chromium: Chromium
   readonly #page: Page
 
@@ -46,6 +48,7 @@ export class Browser {
     page.on('requestfailed', (request) => this.complaints.push(`${request.url()}: ${request.failure()?.errorText}`))
     page.on('dialog', (dialog) => {
       if (dialog.type() === 'confirm') this.questions.push(dialog.message())
+      if (dialog.type() === 'alert') this.alerts.push(dialog.message())
       void (this.agrees ? dialog.accept() : dialog.dismiss())
     })
     page.on('pageerror', (error) => this.complaints.push(String(error)))

@@ -40,6 +40,8 @@ export function ChangeDialog(props: ChangeDialogProps): JSX.Element {
     running.current = false
     setIsRunning(false)
     if (failure === null) dialog.current?.close()
+    // The browser's Back button can remove the dialog during the change.
+    else if (dialog.current === null) alert(`${action}: ${failure}`)
     else setError(failure)
   }
   // A page cannot always prevent Escape from closing a dialog, so the dialog is opened again.

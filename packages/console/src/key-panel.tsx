@@ -139,11 +139,11 @@ export function KeyPanel({
     const update = (next: (last: Draft) => Draft | null): void =>
       setDraft((last) => (last?.base === base ? next(last) : last))
     const type = base.kind === 'json' ? 'application/json' : 'text/plain'
-    const headers = { 'content-type': type, 'if-match': base.tag ?? '*' }
+    const headers = { 'content-type': type, 'if-match': base.tag }
     update((last) => ({ ...last, isSaving: true }))
     try {
       const response = await request(`${path}&keep=ttl,tags`, { method: 'PUT', body: text, headers })
-      const saved = { ...base, text, tag: response.headers.get('etag') }
+      const saved = { ...base, text, tag: response.headers.get('etag') ?? base.tag }
       update((last) => (last.text === text ? null : { text: last.text, base: saved }))
       // The value from before the edit must not reappear while the new one loads.
       setLoaded((last) => (last?.name === name ? null : last))
@@ -308,7 +308,8 @@ function Actions({ mayWrite, shown: { name, facts, value }, onEdit, setTtl, remo
 }
 
 /** Returns why a string or JSON cannot be edited, or `null` if it can. */
-function whyNotEditable({ isComplete, text }: ShownValue): string | null {
+function whyNotEditable({ isComplete, text, tag }: ShownValue): string | null {
+  if (tag === '') return 'a proxy has removed its ETag'
   if (!isComplete) return 'it is over 64 KiB'
   if (text === null) return 'it is not UTF-8'
   // A text area would replace this character.

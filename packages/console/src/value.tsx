@@ -39,8 +39,8 @@ export interface ShownValue {
   /** The end of JSON that was cut off, which is not a part of `text`. */
   readonly rest: string
   readonly start: Uint8Array
-  /** The version of the value, as an entity tag. */
-  readonly tag: string | null
+  /** The version of the value, as an entity tag. Empty if the response had none. */
+  readonly tag: string
 }
 
 /** Reads the first 64 KiB of a response. */
@@ -60,7 +60,8 @@ export async function readStart(response: Response, type: ShownType): Promise<Sh
   void reader.cancel()
   const read = start.subarray(0, Math.min(length, MAX_BYTES))
   const text = decode(read, isComplete)
-  const isJson = type !== 'string' && text !== null
+  // The key may have changed since `type` was read.
+  const isJson = response.headers.get('content-type')?.startsWith('application/json') && text !== null
   // The items of a collection, such as the entries of a stream, are shown only as a whole.
   const cut = isJson && !isComplete ? firstItems(text, type === 'json' ? Number.POSITIVE_INFINITY : 1) : null
   const json = isJson && isComplete ? text : (cut?.json ?? null)
@@ -70,7 +71,7 @@ export async function readStart(response: Response, type: ShownType): Promise<Sh
     text: json !== null && type === 'stream' ? streamByIds(json) : (json ?? text),
     rest: cut?.rest ?? '',
     start: read,
-    tag: response.headers.get('etag'),
+    tag: response.headers.get('etag') ?? '',
   }
 }
 

@@ -3,13 +3,16 @@
  * `/explain/{key}` do, with the key in the query.
  *
  * A path cannot hold every key. `/v1/ping` is another route, and browsers and proxies resolve `.`
- * and `..`, so that a request could even reach another key.
+ * and `..`, so that a request could even reach another key. The routes also differ where an editor
+ * needs it: JSON stays JSON, and a value keeps its entity tag behind a proxy.
  */
 
-import { Flag, Op, Operation } from '../../../cache/operation.ts'
+import { ExpiryMode, Flag, Op, Operation } from '../../../cache/operation.ts'
 import { run } from '../../../cache/promises.ts'
+import { NEVER, ValueKind } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
 import type { UserCache } from '../../../requests/user-cache.ts'
+import { readBodyValue } from '../json/json-pairs.ts'
 import { writeIf } from '../request/conditional-write.ts'
 import { formatEntityTag, type Preconditions } from '../request/entity-tag.ts'
 import { KEY_IN_QUERY } from '../request/parameter.ts'
@@ -28,9 +31,18 @@ export function consoleKeyRoutes(parts: RouteParts, routes: readonly Route[]): R
     if (path === undefined || route.method === 'POST') return []
     const parameters = route.parameters.map((parameter) => (parameter.in === 'path' ? KEY_IN_QUERY : parameter))
     const handle: Route['handle'] =
-      route.method === 'PUT' ? (exchange, body) => put(parts, exchange, body, writeOnce) : route.handle
+      route.method === 'PUT'
+        ? (exchange, body) => put(parts, exchange, body, readJson, writeOnce)
+        : // Envoy removes the entity tag from a response that it compresses.
+          (exchange, body) => route.handle(exchange.header('cache-control', 'no-cache, no-transform'), body)
     return [{ ...route, path, parameters, handle, isUnlisted: true }]
   })
+}
+
+/** Like `readBodyValue`, but strings and `{"$base64":"..."}` also stay JSON. */
+function readJson(body: Buffer, maxValueBytes: number, key: Buffer): ReturnType<typeof readBodyValue> {
+  const read = readBodyValue(body, maxValueBytes, key)
+  return read.kind === ValueKind.Json ? read : { value: Buffer.from(body.toString().trim()), kind: ValueKind.Json }
 }
 
 /**
@@ -49,6 +61,8 @@ async function writeOnce(cache: UserCache, set: Operation, preconditions: Precon
     const { entry } = await run(cache, get)
     const value = set.value.subarray(set.valueStart, set.valueEnd)
     if (entry?.kind !== set.kind || !entry.valueBytes().equals(value)) throw error
+    const expires = entry.expiresAtMs !== NEVER
+    if (set.expiry !== ExpiryMode.Keep && expires !== (set.expiry === ExpiryMode.In)) throw error
     return formatEntityTag(entry)
   }
 }

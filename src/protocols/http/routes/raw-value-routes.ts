@@ -85,7 +85,7 @@ export function rawValueRoutes(parts: RouteParts): Route[] {
     responses: [{ status: 200, description: 'The value was stored.', contents: [OK], headers: TAG }],
     errors: ['PRECONDITION_FAILED', 'VALUE_TOO_LARGE', 'OUT_OF_MEMORY', ...BODY_ERRORS, ...WRITE_ERRORS],
     work: 'constant',
-    handle: (exchange, body) => put(parts, exchange, body, writeIf),
+    handle: (exchange, body) => put(parts, exchange, body, readBodyValue, writeIf),
   })
   const flushRoute = (method: Method, operationId: string): Route => ({
     method,
@@ -224,11 +224,15 @@ function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry,
   }
 }
 
-/** Stores the body of a request. `write` checks its preconditions and executes the operation. */
+/**
+ * Stores the body of a request. `readJson` converts a JSON body. `write` checks the preconditions
+ * and executes the operation.
+ */
 export async function put(
   { cache }: RouteParts,
   exchange: Exchange,
   body: Buffer,
+  readJson: typeof readBodyValue,
   write: typeof writeIf,
 ): Promise<void> {
   const { maxValueBytes } = cache.limits
@@ -236,7 +240,7 @@ export async function put(
   // value in memory while the connection is idle.
   const operation = new Operation().reset(Op.Set).setKey(exchange.key()).setValue(body)
   if (mediaTypeOf(exchange.request.header('content-type')) === JSON_FORM) {
-    const { value, kind } = readBodyValue(body, maxValueBytes, operation.key)
+    const { value, kind } = readJson(body, maxValueBytes, operation.key)
     operation.setValue(value).kind = kind
   }
   operation.setTags(exchange.parameter(CACHE_TAG) ?? NO_BYTES)
