@@ -1,5 +1,6 @@
 /** `startCluster` from the sources. `test/package` runs it from the npm package. */
-import { execFile } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { promisify } from 'node:util'
@@ -50,10 +51,40 @@ test('the only member restarts with its data, on ports that neither the kernel n
   await member.kill()
 })
 
+test('orders for one member take effect in the order of the calls', async () => {
+  await using cluster = await startCluster({ nodes: 1 })
+  const [member] = cluster.members as [Member]
+  for (const orders of ['restart kill', 'restart restart', 'kill restart kill', 'kill restart']) {
+    const actions = orders.split(' ') as ('kill' | 'restart')[]
+    const errors = await Promise.all(actions.map((action) => errorOf(member[action]())))
+    const isInterrupted = (i: number): boolean => actions[i] === 'restart' && actions.includes('kill', i)
+    const expected = actions.map((_, i) =>
+      isInterrupted(i) ? 'Error: jackdaw-0 ended before it was ready' : 'no error',
+    )
+    assert.equal([orders, errors, await areFree(portsOf(cluster))], [orders, expected, orders.endsWith('kill')])
+  }
+})
+
+test('a member that does not become ready says why', async () => {
+  using folder = mkdtempDisposableSync(`${tmpdir()}/jackdaw-start-cluster-`)
+  const options = { profile: 'store', dataDir: folder.path } as const
+  {
+    await using cluster = await startCluster(options)
+    await write(cluster.members[0] as Member)
+  }
+  const program = `await (await import('${SOURCE}')).startCluster(${JSON.stringify({ ...options, nodes: 1 })})`
+  const child = spawn(process.execPath, ['-e', program], { timeout: PATIENCE_MS })
+  const [message] = await Promise.race([once(child.stderr, 'data'), once(child, 'exit')])
+  child.kill()
+  await once(child, 'close')
+  assert.match(String(message), /^jackdaw-0 is not ready yet: waiting for the data of /)
+})
+
 test('a cluster that cannot start rejects with the reason', async () => {
   assert.match(await errorOf(startCluster({ nodes: 1, args: ['--no-such-option'] })), '--no-such-option')
   assert.match(await errorOf(startCluster({ nodes: 0 })), 'from 1 to 15')
   assert.match(await errorOf(startCluster({ members: 1 } as object)), 'unknown option `members`')
+  assert.match(await errorOf(startCluster({ dataDir: null } as object)), '`dataDir` must be a string')
 })
 
 for (const [name, env] of Object.entries({ 'its own': {}, another: { JACKDAW_NODE: process.execPath } })) {

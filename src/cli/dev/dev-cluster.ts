@@ -12,6 +12,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { Agent, get } from 'node:http'
+import { text as textOf } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { MAIN } from '../../launcher/launch.ts'
 import { NODE_FLAGS } from '../../launcher/node-flags.ts'
@@ -22,6 +23,8 @@ import { areFree, freePorts, HOST } from './free-ports.ts'
 const POLL_MS = 50
 /** Another program on the admin port may never respond. */
 const PROBE_TIMEOUT_MS = 2000
+/** A member that listens this long without being ready may be waiting for something. */
+const SLOW_START_MS = 10_000
 const STDERR = 2
 const FAILED = 'The cluster did not start: see above.'
 const BESIDE_ANOTHER = 'Beside another one, it needs its own --data-dir and --base-port'
@@ -33,12 +36,16 @@ interface Member {
   isListening: boolean
   /** Whether an order ends the current process, so that its end is no news. */
   isOrderedToEnd: boolean
+  /** Resolves when all orders so far are done. */
+  orders: Promise<void>
+  /** The ID of the last order to kill, which cancels the restarts before it. */
+  lastKill: number
 }
 
 /** Runs the cluster until it is stopped. Resolves with false if it has ended by itself. */
 export async function runDevCluster(options: DevOptions): Promise<boolean> {
   const { basePort } = options
-  if (basePort !== 0 && (await isReady(portsOf(basePort, 0)))) {
+  if (basePort !== 0 && (await whyUnready(portsOf(basePort, 0))) === null) {
     console.error('A cluster is already running on these ports. To start another one: --base-port 0 --data-dir DIR')
     return false
   }
@@ -59,7 +66,7 @@ class DevCluster {
   async run(): Promise<boolean> {
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGQUIT']) process.on(signal, () => this.#stop('stopping'))
     process.on('SIGUSR2', () => this.#startEnded())
-    process.on('message', (order: Order) => void this.#execute(order))
+    process.on('message', (order: Order) => this.#accept(order))
     // A parent that sends orders keeps this process alive while no member runs.
     process.channel?.ref()
     const { basePort, nodes } = this.#options
@@ -83,7 +90,8 @@ class DevCluster {
     if (this.#state !== 'starting') return
     this.#ended = Promise.withResolvers()
     this.#members = Array.from({ length: this.#options.nodes }, (_, index): Member => {
-      return { name: `jackdaw-${index}`, ports: portsAt(index), child: null, isListening: false, isOrderedToEnd: false }
+      const idle = { child: null, isListening: false, isOrderedToEnd: false, orders: Promise.resolve(), lastKill: 0 }
+      return { name: `jackdaw-${index}`, ports: portsAt(index), ...idle }
     })
     await Promise.all(this.#members.map((member) => this.#start(member)))
     if (this.#state === 'starting') {
@@ -98,8 +106,17 @@ class DevCluster {
   /** Starts the member, unless it runs. Resolves with false if it ends before it is ready. */
   async #start(member: Member): Promise<boolean> {
     const child = member.child ?? this.#spawn(member)
+    let reportAtMs: number | undefined
     while (member.child === child) {
-      if (member.isListening && (await isReady(member.ports))) return true
+      if (member.isListening) {
+        const reason = await whyUnready(member.ports)
+        if (reason === null) return true
+        reportAtMs ??= performance.now() + SLOW_START_MS
+        if (performance.now() > reportAtMs) {
+          console.error(`${member.name} is not ready yet: ${reason}`)
+          reportAtMs = Infinity
+        }
+      }
       await sleep(POLL_MS)
     }
     return false
@@ -160,17 +177,27 @@ class DevCluster {
     }
   }
 
-  async #execute({ id, action, member: index }: Order): Promise<void> {
-    const member = this.#members[index]
+  /** The orders for a member run in turn. A kill does not wait for a restart, but ends it. */
+  #accept(order: Order): void {
+    const member = this.#members[order.member]
     if (member === undefined) return
+    if (order.action === 'kill') {
+      member.lastKill = order.id
+      member.isOrderedToEnd = true
+      member.child?.kill('SIGKILL')
+    }
+    member.orders = member.orders.then(() => this.#execute(order, member))
+  }
+
+  async #execute({ id, action }: Order, member: Member): Promise<void> {
     const { child, name } = member
     if (child !== null) {
       // A second SIGTERM would cut a planned stop short.
-      if (action === 'kill' || !child.killed) child.kill(action === 'kill' ? 'SIGKILL' : 'SIGTERM')
+      if (!child.killed) child.kill('SIGTERM')
       member.isOrderedToEnd = true
       await once(child, 'exit')
     }
-    const isDone = action === 'kill' || (this.#state === 'ready' && (await this.#start(member)))
+    const isDone = action === 'kill' || (this.#state === 'ready' && id > member.lastKill && (await this.#start(member)))
     tellParent({ id, error: isDone ? null : `${name} ended before it was ready` })
   }
 
@@ -181,14 +208,18 @@ class DevCluster {
   }
 }
 
-/** Asks with an agent of its own, because `fetch` and the default agent may use a proxy. */
-function isReady({ admin }: Ports): Promise<boolean> {
+/**
+ * Returns why a member is not ready, or `null` if it is. Asks with an agent of its own, because
+ * `fetch` and the default agent may use a proxy.
+ */
+function whyUnready({ admin }: Ports): Promise<string | null> {
   const options = { agent: new Agent(), signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) }
   return new Promise((resolve) => {
+    const fail = (): void => resolve('it does not respond')
     const request = get(`http://${HOST}:${admin}/readyz`, options, (response) => {
-      resolve(response.resume().statusCode === 200)
+      textOf(response).then((reason) => resolve(response.statusCode === 200 ? null : reason.trim()), fail)
     })
-    request.on('error', () => resolve(false))
+    request.on('error', fail)
   })
 }
 

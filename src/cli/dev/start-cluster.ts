@@ -36,6 +36,7 @@ export interface Member extends MemberAddress {
   /**
    * Starts the member again, after a planned stop if it is running. Resolves when it is ready,
    * which can need other members. Restart several killed members together, with `Promise.all`.
+   * Rejects if `kill` is called meanwhile.
    */
   restart(): Promise<void>
 }
@@ -58,6 +59,7 @@ export interface Cluster extends AsyncDisposable {
 export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
   const { nodes, profile, dataDir = '', args = [], ...unknown } = options
   for (const name in unknown) throw new TypeError(`unknown option \`${name}\`; options of the members go in \`args\``)
+  if (typeof dataDir !== 'string') throw new TypeError('`dataDir` must be a string')
   const flags = Object.entries({ nodes, profile, 'data-dir': dataDir, 'base-port': 0 })
     .filter(([, value]) => value !== undefined)
     .map(([flag, value]) => `--${flag}=${value}`)
