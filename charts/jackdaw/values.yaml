@@ -84,8 +84,8 @@ protocols:
 allowedHosts: []
 
 # -- How pods find each other. `kubernetes` uses the Kubernetes API, which also reports deleted pods
-# and the expected number of pods. `dns` uses the headless Service and needs no Role or token, but
-# members learn of changes only through gossip.
+# and the expected number of pods. With `dns`, members use the headless Service and need no Role or
+# token, but learn of changes only through gossip.
 discovery: kubernetes
 
 # Data on disk. Volumes cannot be added to a StatefulSet later: docs/guides/data-on-disk.md has the
@@ -379,7 +379,7 @@ serviceAccount:
 
 rbac:
   # -- Create the Roles. If false, you must grant the permissions in templates/role.yaml and create
-  # the secrets yourself. With `helm install`, `discovery: dns` needs no permission.
+  # the secrets yourself. With `helm install` and `discovery: dns`, members need no permission.
   create: true
 
 podDisruptionBudget:

@@ -37,7 +37,9 @@ export const foundByDns: Scenario = {
 }
 
 async function requireNoRights(kube: Kube): Promise<void> {
-  const granted = await kube.kubectl(['get', 'roles,rolebindings', '--output', 'name'])
+  // Only the Deployment that generates the secrets has a Role.
+  const others = ['--field-selector', 'metadata.name!=jackdaw-secrets']
+  const granted = await kube.kubectl(['get', 'roles,rolebindings', ...others, '--output', 'name'])
   const mounted = await kube.kubectl([
     'get',
     'pods',
