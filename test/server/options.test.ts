@@ -169,7 +169,7 @@ test('an empty store waits for the claim of a pod that was scaled down, and a ca
   assert.equal(api.listsOf('persistentvolumeclaims'), [])
   const store = await servers.start([...podFlags(0), '--profile=store', `--data-dir=${servers.folder}/store`])
   await servers.until(() => store.server.ready().reason.includes('the data of jackdaw-2: scale up again'))
-  assert.match(store.log.join('\n'), /warn slots wait for absent members.*scale up again.*TAKEOVER/)
+  await servers.until(() => /warn slots wait for absent members.*scale up again.*TAKEOVER/.test(store.log.join('\n')))
   api.remove('persistentvolumeclaims', 'data-jackdaw-2')
   await servers.until(() => store.server.ready().ok)
 })

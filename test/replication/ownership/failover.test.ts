@@ -278,6 +278,16 @@ test('a wait is logged once, again when it needs a takeover, and not by a stoppi
   }
 })
 
+test('members that start together log no wait for each other, unless it lasts', () => {
+  const members = { voters: () => ({ mayRun: new Map([['owner', true]]), isLoaded: true }) }
+  const scene = new Scene({ known: null, members, starting: ['me', 'third'] })
+  Object.assign(scene.context.store, { log: { syncsWrites: false } })
+  scene.after(3000)
+  assert.equal([scene.failover.awaited, scene.warnings.length], [['owner'], 0])
+  scene.after(10_000)
+  assert.match(scene.warnings.join('\n'), /^slots wait for absent members[^\n]*$/)
+})
+
 test('many slots are taken over several turns, under one term and with one line in the log', () => {
   const scene = new Scene({ own: copyAt(10), slots: SlotSet.all() })
   const { table } = scene.context
