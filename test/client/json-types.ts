@@ -44,6 +44,7 @@ await cache.updateJson<Row>('k', (stored) => {
   expect<StoredRow | null>()(stored, true)
   return row
 })
+await cache.updateJson<Row>('k', async (stored) => (stored === null ? row : { ...stored, at: null }))
 
 // Types that JSON preserves stay as they are, and are still inferred from their context.
 expect<Plain>()(await cache.getOrCompute('k', 1, () => plain), true)
@@ -56,3 +57,12 @@ await cache.updateJson<Plain>('k', (stored) => ({ ...(stored ?? plain), state: '
 
 const cached = <T>(load: () => Promise<T>): Promise<AsJson<T>> => cache.getOrCompute('k', 1, load)
 expect<string>()(await cached(async () => new Date()), true)
+
+// Database libraries have recursive types with optional properties, and arrays with properties.
+type Column = string | number | null | { [key: string]: Column | undefined } | Column[]
+declare const settings: { id: number; column: Column }
+expect<Column>()((await cached(async () => settings)).column, true)
+JSON.stringify((await cached(async () => ({ ...settings, at: new Date() }))).column)
+declare const result: Row[] & { count: number }
+expect<StoredRow[]>()(await cached(async () => result), true)
+expect<Record<string, number>>()(await cached(async () => new Float32Array(3)), true)

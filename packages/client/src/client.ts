@@ -220,9 +220,9 @@ export class JackdawClient {
    */
   async updateJson<T>(
     key: Key,
-    change: (value: AsJson<T> | null) => T | Promise<T>,
+    change: (value: AsJson<T> | null) => T | AsJson<T> | Promise<T | AsJson<T>>,
     options: WriteOptions = {},
-  ): Promise<T> {
+  ): Promise<T | AsJson<T>> {
     const { ttlMs, tags, ...call } = checkObject(options)
     const expiry = expiryWords(ttlMs)
     const tagged = tags === undefined ? ['KEEPTAGS'] : tagWords(tags)

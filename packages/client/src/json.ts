@@ -3,7 +3,8 @@ import { isUtf8 } from 'node:buffer'
 import { NotJsonError } from './errors.ts'
 import type { StoredEntry } from './reply-shape.ts'
 
-type JsonValue = string | number | boolean | null | readonly JsonValue[] | { readonly [key: string]: JsonValue }
+type JsonValue = string | number | boolean | null | readonly JsonValue[] | JsonObject
+type JsonObject = { readonly [key: string]: JsonValue | undefined }
 /** JSON leaves these out of an object, and writes `null` for them in an array. */
 type Omitted = undefined | symbol | ((...args: never[]) => unknown)
 /** The contents of these objects are not properties, so JSON writes `{}`. */
@@ -12,7 +13,7 @@ type Opaque = ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> | RegExp | Ar
 /**
  * The type of a `T` that was stored as JSON and read again. A `Date` becomes a string, a `Map` or a
  * `Set` an empty object, and methods are lost. Types cannot tell that `NaN` becomes `null`, or that
- * the getters of a class are lost.
+ * getters, the message of an `Error` and extra properties of an array are lost.
  */
 export type AsJson<T> = unknown extends T
   ? T
@@ -24,10 +25,15 @@ export type AsJson<T> = unknown extends T
         ? Record<never, never>
         : T extends Omitted | bigint
           ? never
-          : T extends readonly unknown[]
-            ? { [K in keyof T]: AsItem<T[K]> }
-            : { [K in keyof T as KeptKey<K, T[K]>]: AsProperty<T[K]> }
+          : AsObject<T>
 
+type AsObject<T> = T extends readonly [unknown, ...unknown[]]
+  ? { [K in keyof T]: AsItem<T[K]> }
+  : T extends readonly (infer Item)[]
+    ? AsItem<Item>[]
+    : T extends ArrayBufferView
+      ? Record<string, number>
+      : { [K in keyof T as KeptKey<K, T[K]>]: AsProperty<T[K]> }
 type AsItem<T> = T extends Omitted ? null : AsJson<T>
 type AsProperty<T> = T extends undefined ? T : T extends Omitted ? undefined : AsJson<T>
 type KeptKey<K, T> = K extends symbol ? never : unknown extends T ? K : [T] extends [Omitted] ? never : K
