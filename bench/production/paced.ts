@@ -50,8 +50,8 @@ export async function measurePaced({ quick }: Plan): Promise<Section> {
     title: 'An ordinary load',
     text:
       `Cores of all processes together, and p50 and p99 in ms. Clients read ${keys.toLocaleString('en')} keys of ` +
-      `${VALUE.length} B at their own pace, and one request in twenty is a write. The three members run as in the ` +
-      'chart. As a cache, they forward two of three requests over TLS. Servers and load share two cores.',
+      `${VALUE.length} B by Zipf's law, at their own pace, and one request in twenty is a write. The three members ` +
+      'run as in the chart, with TLS between them. Servers and load share two cores.',
     head: ['requests per second', ...RATES.map((rate) => rate.toLocaleString('en'))],
     rows: [
       ['Valkey with a replica', ...(await valkey())],
