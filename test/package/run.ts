@@ -1,8 +1,9 @@
 /**
  * `npm run test:package`: installs the npm package into empty folders and uses it, without root.
- * npm 12 builds the tarball in a clone. It runs on each supported version of Node.js, with npm 12,
- * and with pnpm. With `--full`, the Git URL runs on each version too, and npm, pnpm and Yarn each
- * run the documented test under `node --test` and Vitest. The last line is `N passed, N failed`.
+ * npm 12 builds the tarball in a clone. It runs on the oldest and the newest Node.js, with npm 12,
+ * and with pnpm. With `--full`, the tarball and the Git URL run on each supported version, and npm,
+ * pnpm and Yarn each run the documented test under `node --test` and Vitest. The last line is
+ * `N passed, N failed`.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
@@ -17,13 +18,13 @@ import { findProgram } from '../support/skip.ts'
 import { until } from '../support/until.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
-const VERSIONS = ['20', '22', '24', packageJson.devDependencies.node]
+const IS_FULL = process.argv.includes('--full')
+const VERSIONS = ['20', ...(IS_FULL ? ['22', '24'] : []), packageJson.devDependencies.node]
 const NPM_12 = 'npm@12.2.3'
 const PNPM_VERSION = '12.31.0'
 const PNPM = `pnpm@${PNPM_VERSION}`
 const YARN = '@yarnpkg/cli-dist@4.19.0'
 const VITEST = 'vitest@5.1.2 vite@8.4.6'
-const IS_FULL = process.argv.includes('--full')
 const MAX_PACKAGE_KB = 25_000
 const NOBODY = 65_534
 const USER = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : {}

@@ -37,15 +37,18 @@ install_go_tools() {
   [ -f "$stamp" ] && return
   command -v go >/dev/null || die "Go is needed to build fortio and helm-unittest"
   say "building fortio and helm-unittest (once; a few minutes)"
-  (cd "$HERE/tools" && CGO_ENABLED=0 go build -mod=readonly -trimpath -ldflags "-s -w" -o "$BIN/" tool)
+  # The compiler needs a quarter less time with fewer collections and without debug information.
+  CGO_ENABLED=0 GOGC=400 go build -C "$HERE/tools" -mod=readonly -trimpath -gcflags all=-dwarf=false \
+    -ldflags "-s -w" -o "$BIN/" tool
   touch "$stamp"
 }
 
 install_all() {
   [ "$(id -u)" = 0 ] || die "root is needed for network namespaces, mounts and cgroups"
   mkdir -p "$BIN"
+  install_go_tools &
   install_packages
   install_conda
-  install_go_tools
+  wait $!
   [ -x "$BIN/pause" ] || gcc -O2 -static -o "$BIN/pause" "$HERE/lib/pause.c"
 }
