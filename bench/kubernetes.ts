@@ -16,12 +16,14 @@ export function loadSection(file: string): Section {
       ...[calls, failures].map((count) => count.toLocaleString('en')),
       ...[p50Ms, p99Ms, p999Ms, maxMs].map((ms) => decimals(ms, 1)),
     ]),
+    leftOut: leftOutOf(read(file)),
     notes: [],
   }
 }
 
 export function scenarioSection(file: string): Section {
-  const { scenarios, leftOut } = read(file)
+  const results = read(file)
+  const { scenarios } = results
   const passed = scenarios.filter(({ error }) => error === null).length
   return {
     title: 'Scenarios',
@@ -32,9 +34,13 @@ export function scenarioSection(file: string): Section {
       if (error === null && noticed.length === 0) return []
       return [[name, error === null ? 'yes' : '**no**', noticed.join('<br>')]]
     }),
-    leftOut: leftOut.map(({ name, reason }) => `${name} (${reason})`),
+    leftOut: leftOutOf(results),
     notes: [],
   }
+}
+
+function leftOutOf({ leftOut }: Results): string[] {
+  return leftOut.map(({ name, reason }) => `${name} (${reason})`)
 }
 
 function read(file: string): Results {
