@@ -7,16 +7,17 @@ import { decimals, type Section } from './report.ts'
 const NOTICED = /^(?:longest time .* during|failed |writes lost|keys lost|milliseconds in which|seconds from)/
 
 export function loadSection(file: string): Section {
+  const results = read(file)
   return {
     title: 'Under the load of fortio',
     text: 'Requests through the ingress during each event. Response times in ms.',
     head: ['', 'calls', 'failed', 'p50', 'p99', 'p99.9', 'longest'],
-    rows: read(file).loads.map(({ name, calls, failures, p50Ms, p99Ms, p999Ms, maxMs }) => [
+    rows: results.loads.map(({ name, calls, failures, p50Ms, p99Ms, p999Ms, maxMs }) => [
       name,
       ...[calls, failures].map((count) => count.toLocaleString('en')),
       ...[p50Ms, p99Ms, p999Ms, maxMs].map((ms) => decimals(ms, 1)),
     ]),
-    leftOut: leftOutOf(read(file)),
+    leftOut: leftOutOf(results),
     notes: [],
   }
 }

@@ -358,7 +358,7 @@ export const YIELD_TO_BETTER_COPY_MS = 500
  * that member has not done so within this time, the next one does.
  */
 export const CANDIDATE_TIMEOUT_MS = 10_000
-/** Members that are started together wait for each other, which is no news for this long. */
+/** Members that start together wait for each other. The warning is delayed by this time. */
 export const QUIET_START_MS = 5_000
 /**
  * A member that sees only a minority of the cluster waits this long before it takes over slots, in
