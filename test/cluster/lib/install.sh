@@ -38,8 +38,9 @@ install_go_tools() {
   command -v go >/dev/null || die "Go is needed to build fortio and helm-unittest"
   say "building fortio and helm-unittest (once; a few minutes)"
   # The compiler needs a quarter less time with fewer collections and without debug information.
+  # Only helm-unittest uses the large packages of Kubernetes, so they need not be optimized.
   CGO_ENABLED=0 GOGC=400 go build -C "$HERE/tools" -mod=readonly -trimpath -gcflags all=-dwarf=false \
-    -ldflags "-s -w" -o "$BIN/" tool
+    -gcflags 'k8s.io/...=-dwarf=false -N -l' -ldflags "-s -w" -o "$BIN/" tool
   touch "$stamp"
 }
 
