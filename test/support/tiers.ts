@@ -92,8 +92,8 @@ export const NOT_QUICK = [
 ]
 
 /**
- * What does not fit into the time of CI: real processes, the long model check, the mutants, and the
- * seeds 39 to 200.
+ * What does not fit into the time of CI: real processes, the long model check, the mutants, the
+ * seeds from 39 on, and the repeated seeds.
  */
 const NOT_CI = [
   'test/model-check/',
@@ -102,6 +102,8 @@ const NOT_CI = [
   'test/simulation/mutants',
   'test/simulation/chaos-3.',
   'test/simulation/chaos-4.',
+  'test/simulation/chaos-once.',
+  'test/simulation/chaos-replay.',
 ]
 
 /** The files of `NOT_CI` that belong to `ci` all the same. They are short, and need no root. */
