@@ -11,6 +11,8 @@ import type { Clock } from '../lib/clock.ts'
 import { TimeSlice } from '../lib/time-slice.ts'
 import { afterPartialEffect, type CacheError, type Done, mapDone } from '../model/errors.ts'
 import type { HybridClock } from '../model/hybrid-clock.ts'
+import { isSharded, UNSHARDED_SLOT } from '../model/slot.ts'
+import { SlotSet } from '../model/slot-set.ts'
 import { BELOW_DATABASE_0, clientKey, DATABASES, PREFIX_BYTES, storedKey } from '../model/stored-key.ts'
 import { hashTag } from '../model/tags.ts'
 import type { Timing } from '../model/timing.ts'
@@ -251,11 +253,12 @@ export class Database implements Cache {
   scan(query: ScanQuery): Scan {
     const { prefix, after } = query
     const wholeDatabase = prefix.length === 0 && this.database === 0
-    return this.#orderedScan.scan({
+    const stored = {
       ...query,
       prefix: wholeDatabase ? prefix : this.#bytes(prefix),
       after: after === null ? (wholeDatabase ? BELOW_DATABASE_0 : null) : this.#bytes(after),
-    })
+    }
+    return this.#orderedScan.scan(stored, isSharded(this.database) ? undefined : SlotSet.of([UNSHARDED_SLOT]))
   }
 
   scanSlots(cursor: number, count: number, done: Done<SlotPage<ScannedKey>>, clientPrefix: Buffer = NO_BYTES): void {

@@ -3,6 +3,7 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, type Operation } from '../../src/cache/operation.ts'
+import { CallKind } from '../../src/generated/peer.ts'
 import { DISAGREEMENTS } from '../../src/membership/index.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { SLOT_COUNT, SLOT_ENTRIES_PER_TURN, slotOfClientKey, UNSHARDED_SLOT } from '../../src/model/slot.ts'
@@ -270,6 +271,35 @@ test('a large database keeps its keys through a damaged copy, a rolling update a
     await say(`SELECT ${database}`)
     await say(`SET ${own} v`)
     assert.equal(await scanAll(say), [own])
+  }
+})
+
+test('a search asks only the primary, and finds each key once while that stops', async () => {
+  const scene = start()
+  const { run } = scene
+  fill(run, 'v', 200)
+  const asker = replicaOf(run)
+  const { calls } = asker.node
+  const call = calls.call.bind(calls)
+  const asked = new Set<string>()
+  calls.call = (to, kind, ...rest) => {
+    if (kind === CallKind.SCAN) asked.add(to)
+    call(to, kind, ...rest)
+  }
+  const say = await scene.connect(asker.name)
+  const found = await say('SEARCH PREFIX key:1 LIMIT 1000')
+  assert.is(new Set(found.match(/key:1\d*/g)).size, 111)
+  assert.equal([...asked], [primaryOf(run).name])
+  await say('SELECT 2')
+  await say('SEARCH PREFIX key:1')
+  assert.is(asked.size, 2)
+
+  await say('SELECT 0')
+  const first = primaryOf(run)
+  run.stop(first.name, () => {})
+  while (run.instances.has(first.name)) {
+    assert.is(await say('SEARCH PREFIX key:1 LIMIT 1000'), found)
+    await scene.advance(first.node.isPrimary(UNSHARDED_SLOT) ? 1 : 100)
   }
 })
 

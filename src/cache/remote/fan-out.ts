@@ -8,7 +8,8 @@
  *
  * During a series of transfers, the tables can change faster than a busy member answers. So a
  * question that supports it is then asked by slot: each member answers for those of the named slots
- * that it still has, and only the rest is asked again.
+ * that it still has, and only the rest is asked again. A query that names its slots is always asked
+ * by slot, and waits for no other slot.
  */
 
 import { CacheError, type Done } from '../../model/errors.ts'
@@ -58,7 +59,8 @@ export interface Question<Query, Response> {
 
 interface BySlot<Query, Response> {
   narrow(query: Query, slots: SlotSet): Query
-  isNarrowed(query: Query): boolean
+  /** The slots that a narrowed query names. `undefined`: it is not narrowed. */
+  named(query: Query): SlotSet | undefined
   /** The slots that the response to a narrowed query covers. `undefined`: all that it named. */
   covered(response: Response): SlotSet | undefined
 }
@@ -144,7 +146,9 @@ export class FanOut {
     const { clock, forwardTimeoutMs } = this.#context
     const inquiry = { question, query, isAsked, deadlineMs: clock.now() + forwardTimeoutMs, done }
     const { bySlot } = question
-    if (bySlot !== undefined && clock.now() < this.#currentRoutes().movingUntilMs) this.#askBySlot(inquiry, bySlot)
+    const named = bySlot?.named(query)
+    if (bySlot !== undefined && (named !== undefined || clock.now() < this.#currentRoutes().movingUntilMs))
+      this.#askBySlot(inquiry, bySlot, named?.copy())
     else this.#askByPlan(inquiry)
   }
 
@@ -233,7 +237,7 @@ export class FanOut {
     done: (response: Response | 'refused') => void,
   ): void {
     const { ownership } = this.#context
-    const isBySlot = question.bySlot?.isNarrowed(query) === true
+    const isBySlot = question.bySlot?.named(query) !== undefined
     const isCurrent = (): boolean =>
       (isBySlot || primaryVersion === ownership.primaryVersion) && !ownership.fenced && !ownership.hasUnconfirmedSlots
     if (isCurrent()) question.response(query, (response) => done(isCurrent() ? response : 'refused'))

@@ -18,6 +18,7 @@ import { garbage } from '../../lib/garbage.ts'
 import { encodeEntry, keyEndAt, keyStartAt } from '../../model/entry-codec.ts'
 import type { Done } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
+import type { SlotSet } from '../../model/slot-set.ts'
 import { PREFIX_BYTES } from '../../model/stored-key.ts'
 import { INDEX_STEPS, type Store } from '../../store/index.ts'
 import type { Scan, ScanPage, ScanQuery } from '../cache.ts'
@@ -50,13 +51,17 @@ export class OrderedScan {
     this.#selections = new Selections(context)
     this.#question = fanOut.serve(SCAN, (query, done) => this.#respond(query, done), {
       narrow: (query, slots) => ({ ...query, slots }),
-      isNarrowed: (query) => query.slots !== undefined,
+      named: (query) => query.slots,
       covered: (part) => part?.slots,
     })
   }
 
-  /** `query` has stored keys. The pages have the keys that clients see. */
-  scan({ prefix, suffix, after, values, limit = MAX_PART_ENTRIES, maxStaleMs = 0 }: ScanQuery): Scan {
+  /**
+   * `request` has stored keys. The pages have the keys that clients see. If all matching keys are
+   * in `slots`, only the primaries of these are asked.
+   */
+  scan(request: ScanQuery, slots?: SlotSet): Scan {
+    const { prefix, suffix, after, values, limit = MAX_PART_ENTRIES, maxStaleMs = 0 } = request
     const { clock, random } = this.#context
     let query: PartQuery = {
       prefix: Buffer.from(prefix),
@@ -67,6 +72,7 @@ export class OrderedScan {
       limit: Math.min(limit + 1, MAX_PART_ENTRIES),
       isSmall: values,
       scanId: Math.floor(random.next() * 2 ** 32),
+      ...(slots && { slots }),
     }
     const lastWrittenMs = this.#reads.lastWrittenMs(query.prefix, query.suffix, maxStaleMs)
     let isClosed = false
