@@ -4,18 +4,18 @@ import type { Results } from '../test/e2e/report.ts'
 import { decimals, type Section } from './report.ts'
 
 /** The notes of a scenario that say what clients noticed. The report has all notes. */
-const NOTICED = /^(?:longest time .* during|failed |writes lost|keys lost|milliseconds in which|seconds from)/
+const NOTICED = /^(?:longest time .* during|failed |writes lost|milliseconds in which|seconds from apply to three)/
 
 export function loadSection(file: string): Section {
   const results = read(file)
   return {
     title: 'Under the load of fortio',
     text: 'Requests through the ingress during each event. Response times in ms.',
-    head: ['', 'calls', 'failed', 'p50', 'p99', 'p99.9', 'longest'],
-    rows: results.loads.map(({ name, calls, failures, p50Ms, p99Ms, p999Ms, maxMs }) => [
+    head: ['', 'calls', 'failed', 'p50', 'p99', 'longest'],
+    rows: results.loads.map(({ name, calls, failures, p50Ms, p99Ms, maxMs }) => [
       name,
       ...[calls, failures].map((count) => count.toLocaleString('en')),
-      ...[p50Ms, p99Ms, p999Ms, maxMs].map((ms) => decimals(ms, 1)),
+      ...[p50Ms, p99Ms, maxMs].map((ms) => decimals(ms, 1)),
     ]),
     leftOut: leftOutOf(results),
     notes: [],
