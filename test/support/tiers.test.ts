@@ -19,7 +19,10 @@ test('ci has all of quick, and leaves out only real processes, the model check, 
   const [quick, ci] = [filesOf('quick'), filesOf('ci')]
   for (const file of filesOf('all').filter((file) => !ci.includes(file))) {
     assert.not.ok(quick.includes(file), file)
-    assert.match(file, /^test\/(integration\/|model-check\/|namespaces\/|simulation\/(mutants-|chaos-(3|4|once|replay)\.))/)
+    assert.match(
+      file,
+      /^test\/(integration\/|model-check\/|namespaces\/|simulation\/(mutants-|chaos-(3|4|once|replay)\.))/,
+    )
   }
 })
 
