@@ -358,7 +358,7 @@ export const YIELD_TO_BETTER_COPY_MS = 500
  * that member has not done so within this time, the next one does.
  */
 export const CANDIDATE_TIMEOUT_MS = 10_000
-/** Members that start together wait for each other. The warning is delayed by this time. */
+/** Members that start together warn of absent members only after waiting for this long. */
 export const QUIET_START_MS = 5_000
 /**
  * A member that sees only a minority of the cluster waits this long before it takes over slots, in

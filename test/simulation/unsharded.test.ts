@@ -274,7 +274,7 @@ test('a large database keeps its keys through a damaged copy, a rolling update a
   }
 })
 
-test('a search asks only the primary, and finds each key once while that stops', async () => {
+test('a search asks only the primary, and finds each key once while the primary stops', async () => {
   const scene = start()
   const { run } = scene
   fill(run, 'v', 200)
@@ -288,7 +288,8 @@ test('a search asks only the primary, and finds each key once while that stops',
   }
   const say = await scene.connect(asker.name)
   const found = await say('SEARCH PREFIX key:1 LIMIT 1000')
-  assert.is(new Set(found.match(/key:1\d*/g)).size, 111)
+  const keys = found.match(/key:1\d*/g) ?? []
+  assert.equal([keys.length, new Set(keys).size], [111, 111])
   assert.equal([...asked], [primaryOf(run).name])
   await say('SELECT 2')
   await say('SEARCH PREFIX key:1')
