@@ -116,6 +116,21 @@ for (let seed = 1; seed <= rounds(2, 10); seed++) {
     scene.close()
   })
 
+  test(`a search in a store does not wait for the leases of other slots (seed ${seed})`, () => {
+    const scene = new StoreScene(3, seed)
+    const { primary } = scene
+    const other = withPart(scene.members, 'replica')
+    scene.stop(other.name, () => {})
+    for (let ms = 0; ms < 1000; ms++) {
+      const results: string[] = []
+      search(primary.node.cache, (error, _) => void results.push(error?.code ?? 'answered'))
+      scene.clock.advance(1)
+      assert.equal(results, ['answered'], `after ${ms} ms`)
+    }
+    assert.is(other.node.stats().replication.primarySlots, 0)
+    scene.close()
+  })
+
   for (const parts of [['primary'], ['replica'], ['primary', 'replica']] as const)
     test(`the minority of ${parts} answers stale reads only within their limit (seed ${seed})`, () => {
       const scene = new StoreScene(2 * parts.length + 1, seed)

@@ -228,7 +228,7 @@ export class FanOut {
    * Answers a question on this member. Refuses if this member is fenced or lacks its majority
    * lease, or if its set of primary slots no longer has the version `primaryVersion`. That is
    * checked before and after the response is computed. A question that names its slots needs no
-   * version.
+   * version, and the lease only for these.
    */
   #respondHere<Query, Response>(
     question: Question<Query, Response>,
@@ -237,9 +237,12 @@ export class FanOut {
     done: (response: Response | 'refused') => void,
   ): void {
     const { ownership } = this.#context
-    const isBySlot = question.bySlot?.named(query) !== undefined
+    const named = question.bySlot?.named(query)
+    const lacksLease = (slot: number): boolean => ownership.isPrimary(slot) && !ownership.acceptsWrites(slot)
+    const hasLease = (): boolean =>
+      !ownership.hasUnconfirmedSlots || (named !== undefined && !Iterator.from(named).some(lacksLease))
     const isCurrent = (): boolean =>
-      (isBySlot || primaryVersion === ownership.primaryVersion) && !ownership.fenced && !ownership.hasUnconfirmedSlots
+      (named !== undefined || primaryVersion === ownership.primaryVersion) && !ownership.fenced && hasLease()
     if (isCurrent()) question.response(query, (response) => done(isCurrent() ? response : 'refused'))
     else done('refused')
   }

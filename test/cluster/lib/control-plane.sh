@@ -56,6 +56,7 @@ start_ingress() {
     --entrypoints.web.address=:80 --entrypoints.traefik.address=127.0.0.1:8081 --ping=true \
     --metrics.prometheus=true --providers.kubernetesingress=true \
     --providers.kubernetesingress.ingressendpoint.ip="$CONTROL_IP" \
+    --accesslog=true --accesslog.filters.minduration=1s \
     --global.checknewversion=false --global.sendanonymoususage=false --log.level=INFO
 }
 

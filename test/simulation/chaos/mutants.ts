@@ -537,6 +537,12 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'minority-reads.test.ts',
     test: 'a primary answers no question about all keys once its lease has ended',
   },
+  'named-slots-without-lease': {
+    consequence: 'the primary of a store answers searches after its majority lease has ended',
+    rewrites: [{ file: 'cache/remote/fan-out.ts', find: '.some(lacksLease)', replace: '.some(() => false)' }],
+    file: 'minority-reads.test.ts',
+    test: 'a primary answers no question about all keys once its lease has ended',
+  },
   'staleness-without-majority': {
     consequence: 'the minority of a store returns values that are older than the client allows',
     rewrites: [{ file: 'replication/ownership/admission.ts', find: 'this.#lease.lapsedMs', replace: '0' }],
