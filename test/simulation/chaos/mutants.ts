@@ -897,7 +897,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'search-waits-for-locks': {
     consequence: 'searches fail while transactions keep a slot locked',
-    rewrites: [{ file: 'cache/remote/fan-out.ts', find: 'ownership.acceptsWrites(slot)', replace: 'false' }],
+    rewrites: [{ file: 'cache/remote/fan-out.ts', find: '&& ownership.acceptsWrites(slot)', replace: '&& false' }],
     file: 'lock-bystanders.test.ts',
     test: 'a question for all members does not wait',
   },
