@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ALSO_CI, ALSO_QUICK, NOT_QUICK, type Tier, testFiles } from './tiers.ts'
+import { ALSO_CI, ALSO_QUICK, LONG_SIMULATIONS, NOT_QUICK, type Tier, testFiles } from './tiers.ts'
 
 const test = suite('tiers')
 
@@ -15,10 +15,11 @@ test('quick and added together have all files', () => {
   assert.equal([...new Set([...filesOf('quick'), ...filesOf('added')])].sort(), filesOf('all').sort())
 })
 
-test('ci has all of quick, and leaves out only real processes, the model check, the mutants and further seeds', () => {
+test('ci has all of quick, and leaves out only real processes, the model check and long simulations', () => {
   const [quick, ci] = [filesOf('quick'), filesOf('ci')]
   for (const file of filesOf('all').filter((file) => !ci.includes(file))) {
     assert.not.ok(quick.includes(file), file)
+    if (LONG_SIMULATIONS.includes(file)) continue
     assert.match(
       file,
       /^test\/(integration\/|model-check\/|namespaces\/|simulation\/(mutants-|chaos-(3|4|once|replay)\.))/,
@@ -28,7 +29,7 @@ test('ci has all of quick, and leaves out only real processes, the model check, 
 
 test('every file that is listed by name exists', () => {
   const all = filesOf('all')
-  for (const file of [...ALSO_CI, ...ALSO_QUICK, ...NOT_QUICK]) assert.ok(all.includes(file), file)
+  for (const file of [...ALSO_CI, ...ALSO_QUICK, ...NOT_QUICK, ...LONG_SIMULATIONS]) assert.ok(all.includes(file), file)
 })
 
 test('a filter finds files of any tier', () => {

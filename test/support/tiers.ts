@@ -91,11 +91,57 @@ export const NOT_QUICK = [
   'test/support/runner.test.ts',
 ]
 
+/** Scripted simulations with about 15 s of CPU time or more, except those of the basic rules. */
+export const LONG_SIMULATIONS = [
+  'test/simulation/acknowledgement.test.ts',
+  'test/simulation/all-slots.test.ts',
+  'test/simulation/clock-steps.test.ts',
+  'test/simulation/commit.test.ts',
+  'test/simulation/complete-copies.test.ts',
+  'test/simulation/cut-link.test.ts',
+  'test/simulation/disks.test.ts',
+  'test/simulation/evictable-databases.test.ts',
+  'test/simulation/failing-volumes.test.ts',
+  'test/simulation/full-store.test.ts',
+  'test/simulation/malformed-messages.test.ts',
+  'test/simulation/many-members.test.ts',
+  'test/simulation/member-keys.test.ts',
+  'test/simulation/message-rate.test.ts',
+  'test/simulation/minority-reads.test.ts',
+  'test/simulation/mixed.test.ts',
+  'test/simulation/new-volume.test.ts',
+  'test/simulation/noeviction.test.ts',
+  'test/simulation/one-pod.test.ts',
+  'test/simulation/one-server.test.ts',
+  'test/simulation/only-complete-copy.test.ts',
+  'test/simulation/operations.test.ts',
+  'test/simulation/outdated-volumes.test.ts',
+  'test/simulation/own-writes.test.ts',
+  'test/simulation/planned-acknowledgement.test.ts',
+  'test/simulation/random-pipelines.test.ts',
+  'test/simulation/refuse.test.ts',
+  'test/simulation/remote-collections.test.ts',
+  'test/simulation/resize.test.ts',
+  'test/simulation/second-cache.test.ts',
+  'test/simulation/several-keys-2.test.ts',
+  'test/simulation/several-keys/scenario.test.ts',
+  'test/simulation/stale-reads.test.ts',
+  'test/simulation/start.test.ts',
+  'test/simulation/stop-gate.test.ts',
+  'test/simulation/stopped-scripts.test.ts',
+  'test/simulation/streams.test.ts',
+  'test/simulation/unsharded.test.ts',
+  'test/simulation/volumes.test.ts',
+  'test/simulation/wrong-mtu.test.ts',
+  'test/simulation/zones.test.ts',
+]
+
 /**
  * What does not fit into the time of CI: real processes, the long model check, the mutants, the
- * seeds from 39 on, and the repeated seeds.
+ * long simulations, the seeds from 39 on, and the repeated seeds.
  */
 const NOT_CI = [
+  ...LONG_SIMULATIONS,
   'test/model-check/',
   'test/integration/',
   'test/namespaces/',
