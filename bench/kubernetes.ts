@@ -11,11 +11,11 @@ export function loadSection(file: string): Section {
   return {
     title: 'Under the load of fortio',
     text: 'Requests through the ingress during each event. Response times in ms.',
-    head: ['', 'calls', 'failed', 'p50', 'p99', 'longest'],
-    rows: results.loads.map(({ name, calls, failures, p50Ms, p99Ms, maxMs }) => [
+    head: ['', 'calls', 'failed', 'p99', 'longest'],
+    rows: results.loads.map(({ name, calls, failures, p99Ms, maxMs }) => [
       name,
       ...[calls, failures].map((count) => count.toLocaleString('en')),
-      ...[p50Ms, p99Ms, maxMs].map((ms) => decimals(ms, 1)),
+      ...[p99Ms, maxMs].map((ms) => decimals(ms, 1)),
     ]),
     leftOut: leftOutOf(results),
     notes: [],

@@ -182,7 +182,11 @@ export class Timeline {
     return this.#cluster.clock.now() - sinceMs >= MINORITY_MS && !this.#reachesHalf(instance)
   }
 
-  /** Whether members are separated now, and this one is on the larger side. */
+  /**
+   * Whether members are separated now, and this one is on the larger side. Only running members
+   * count, so two of four can pass for a majority, and a loss that is allowed is then reported. If
+   * a seed fails that way, count the expected members instead.
+   */
   isInMajority(instance: Instance): boolean {
     return this.#faults.separates && 2 * this.#faults.sideOf(instance).length > this.#cluster.instances.size
   }
