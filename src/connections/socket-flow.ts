@@ -10,7 +10,7 @@
 import type { Socket } from 'node:net'
 import type { Clock } from '../lib/clock.ts'
 import { TimeSlice } from '../lib/time-slice.ts'
-import type { RefusableClient, WorkTicket } from '../requests/work-limit.ts'
+import type { PipelineSource, RefusableClient, WorkTicket } from '../requests/work-limit.ts'
 import { Abandonment, type ReplyingConnection } from './abandonment.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from './client-memory.ts'
 import type { InputFlow } from './read-permit.ts'
@@ -24,6 +24,7 @@ const LINE_FEED = 0x0a
 export interface FlowConnection
   extends MemoryClient,
     ReplyingConnection,
+    PipelineSource,
     Pick<InputFlow, 'isExecuting' | 'hasManyKeys'> {
   /** Whether enough input waits for the member, and not for the client to read its responses. */
   readonly isBehind: boolean
@@ -80,7 +81,7 @@ export class SocketFlow implements InputFlow {
     )
     this.account = context.clientMemory.open(connection, this)
     this.abandonment = new Abandonment(this.socket, connection, context.clientMemory.work)
-    this.ticket = context.clientMemory.work.newTicket(refusable, this.abandonment)
+    this.ticket = context.clientMemory.work.newTicket(refusable, this.abandonment, connection)
     this.socket.on('error', ignore)
   }
 
@@ -183,6 +184,7 @@ export class SocketFlow implements InputFlow {
     // cannot starve other connections.
     if (!this.isLastReadFull) this.slice.begin(this.readMs)
     this.isLastReadFull = isFull
+    this.ticket.pipeline.countBytes(length)
     // A small receive window can also cut a read short, but rarely at the end of a line.
     if (!isFull && shared[length - 1] === LINE_FEED) this.ticket.received()
     if (clientMemory.gate.isInBurst && !this.yielded) this.defer()

@@ -51,12 +51,13 @@
 import { ABANDONED, isAbandoned } from '../cache/requester.ts'
 import { type Clock, coalesced } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
+import type { PipelineSource } from './pipeline-size.ts'
 import { LARGEST_CLASS, type RefusableClient, SizeClass } from './size-class.ts'
 import { type InputWait, WorkTicket } from './work-ticket.ts'
 
 export { OVERLOADED } from './size-class.ts'
 export { PORTION_KEYS } from './work-ticket.ts'
-export type { InputWait, RefusableClient, WorkTicket }
+export type { InputWait, PipelineSource, RefusableClient, WorkTicket }
 
 /** The memory of the objects for one key or command in progress. */
 export const KEY_BYTES = 1200
@@ -129,8 +130,12 @@ export class WorkLimit {
   }
 
   /** Returns the ticket of a connection or call. Without `client`, nothing is ever refused. */
-  newTicket(client: RefusableClient | null = null, input: InputWait | null = null): WorkTicket {
-    return new WorkTicket(this, client, input)
+  newTicket(
+    client: RefusableClient | null = null,
+    input: InputWait | null = null,
+    source: PipelineSource | null = null,
+  ): WorkTicket {
+    return new WorkTicket(this, client, input, source)
   }
 
   // The following methods are for `SizeClass` and `WorkTicket`.

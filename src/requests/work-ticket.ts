@@ -8,7 +8,7 @@
  */
 import { ABANDONED } from '../cache/requester.ts'
 import type { Clock } from '../lib/clock.ts'
-import { PipelineSize } from './pipeline-size.ts'
+import { PipelineSize, type PipelineSource } from './pipeline-size.ts'
 import type { RefusableClient, SizeClass, WaitEnd } from './size-class.ts'
 
 /** The keys that a pipeline may begin before it has to queue again. */
@@ -59,9 +59,9 @@ export class WorkTicket {
   #isClosed = false
 
   /** Do not call this constructor directly: use `WorkLimit.newTicket`. */
-  constructor(limit: Limit, client: RefusableClient | null, input: InputWait | null) {
+  constructor(limit: Limit, client: RefusableClient | null, input: InputWait | null, source: PipelineSource | null) {
     this.#limit = limit
-    this.pipeline = new PipelineSize(client === null)
+    this.pipeline = new PipelineSize(client === null, source)
     this.#heldClass = limit.classOf(1)
     this.input = input
     this.#client = client
@@ -99,6 +99,7 @@ export class WorkTicket {
   wait(keys: number, end: WaitEnd): void {
     if (this.isWaiting || this.#isClosed) return
     this.#portionKeys = 0
+    this.pipeline.lookAhead()
     this.#classOf(keys).add(this, keys, this.#hasBegun ? null : this.#client, end)
   }
 

@@ -181,6 +181,23 @@ test('small requests pass large ones that wait', async () => {
   }
 })
 
+for (const protocol of ['resp', 'text'] as const)
+  test(`${protocol}: the first pipeline of a connection waits in the class of its size`, async () => {
+    const { servers, work, waiting, release } = await saturated()
+    try {
+      const replies = [3, 10, 40, 150, 600, 2000].map((count) =>
+        text(connect(servers.ports[protocol], '127.0.0.1').end('SET k v\r\n'.repeat(count))),
+      )
+      await waiting(replies.length)
+      const queues = work.classes.map((sizeClass) => sizeClass.waiting.size)
+      assert.equal(queues, [1, 1, 1, 1, 1, 1])
+      release()
+      await Promise.all(replies)
+    } finally {
+      await servers.close()
+    }
+  })
+
 test('every route that declares work has been tried here', () => {
   const tried = [...requestsFor(2), ...FAN_OUTS].map(([, line]) => line.split('?')[0])
   const routes = ALL_ROUTES.flatMap(({ methods }) => [...methods.values()].filter(({ work }) => work !== 'constant'))

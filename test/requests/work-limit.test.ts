@@ -263,6 +263,20 @@ test('a pipeline is as large as what its client usually sends at once', () => {
   assert.not.ok(shared.admits(1), 'keys in progress')
 })
 
+test('the bytes that wait say nothing about a client that keeps sending, or about its next pipeline', () => {
+  const ticket = scene().limit.newTicket(null, null, { inputBytes: 9900 })
+  ticket.received()
+  ticket.pipeline.countBytes(10_000)
+  ticket.begin(1)
+  ticket.pipeline.lookAhead()
+  assert.is(ticket.pipeline.keys, 100)
+  for (let i = 0; i < 3; i++) ticket.received()
+  assert.ok(ticket.pipeline.keys < 1, 'steady')
+  ticket.resetWhenIdle()
+  ticket.begin(1)
+  assert.ok(ticket.pipeline.keys <= 1, 'after it was idle')
+})
+
 test('a client that keeps sending moves to a larger class, unless that is busy too', () => {
   const { clock, log, ask, holdRounds } = scene()
   holdRounds()

@@ -68,6 +68,10 @@ export class LineReader {
     return this.#at < this.#chunk.length
   }
 
+  get unreadBytes(): number {
+    return this.#chunk.length - this.#at
+  }
+
   /** The memory of the incomplete line and of the chunk that is being read, in bytes. */
   get heldBytes(): number {
     return this.#held.length + (this.hasInput ? this.#chunk.length : 0)

@@ -177,6 +177,10 @@ export class TextSession implements FlowConnection, Requester {
   }
 
   /** Size of the responses that the client has not read. */
+  get inputBytes(): number {
+    return this.#reader.unreadBytes + this.#flow.waiting.bytes
+  }
+
   get outputBytes(): number {
     return this.#out.length + this.#socket.writableLength
   }
