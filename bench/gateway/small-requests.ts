@@ -63,7 +63,8 @@ export async function measureSmallRequests({ quick }: Plan): Promise<Section> {
     title: 'Small requests beside a bulk job',
     text:
       `Three members have 100,000 keys of 100 B, and a bulk job has ${3 * CONNECTIONS} connections. Each row is one client, ` +
-      'with ioredis or HTTP. The cells have its median and its 99th percentile in ms. A refused request ends the run.',
+      'with ioredis or HTTP. The cells have its median and its 99th percentile in ms, from the fourth second ' +
+      'on, and any failed requests.',
     head: ['beside', ...Object.keys(LOADS)],
     rows: Object.keys(CLIENTS).map((name, row) => [name, ...columns.map((cells) => cells[row] ?? '')]),
     notes: [],
@@ -79,14 +80,17 @@ async function probe(pods: Pods, { everyMs, ask }: (typeof CLIENTS)[string], sec
     if (status !== 200) throw new Error(`${path} has returned ${status}`)
   }
   const times: Promise<number>[] = []
+  let failed = 0
   for (const beginMs = performance.now(); times.length * everyMs < RAMP_MS + 1000 * seconds; ) {
     const earlyMs = beginMs + times.length * everyMs - performance.now()
     if (earlyMs > 0) await pause(earlyMs)
     const sentMs = performance.now()
-    times.push(ask(redis, http, (times.length * 7919) % (KEYS - 2)).then(() => performance.now() - sentMs))
+    const answered = ask(redis, http, (times.length * 7919) % (KEYS - 2)).catch(() => failed++)
+    times.push(answered.then(() => performance.now() - sentMs))
   }
   const timesMs = (await Promise.all(times)).slice(RAMP_MS / everyMs).sort((a, b) => a - b)
   redis.disconnect()
   agent.destroy()
-  return `${median(timesMs).toFixed(1)} (${timesMs[Math.floor(0.99 * timesMs.length)]?.toFixed(0)})`
+  const cell = `${median(timesMs).toFixed(1)} (${timesMs[Math.floor(0.99 * timesMs.length)]?.toFixed(0)})`
+  return failed === 0 ? cell : `${cell}, **${failed} failed**`
 }
