@@ -11,7 +11,7 @@ import { HALF_CLOSE_MS } from './options.ts'
 /** One error object for all requests, because creating a stack trace is expensive. */
 export const ABANDONED: CacheError = new CacheError(
   'TRY_AGAIN',
-  'the client closed its connection while requests were waiting: the remaining ones were not executed',
+  'the client closed its connection while requests were waiting: those with this reply or none were not executed',
 )
 
 export interface Requester {

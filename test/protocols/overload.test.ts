@@ -243,7 +243,7 @@ for (const waitMs of [HALF_CLOSE_MS - 1, HALF_CLOSE_MS])
       const before = executed()
       stepped.advance(waitMs)
       release()
-      const errors = (await Promise.all(outputs)).filter((output) => /remaining ones were not executed/.test(output))
+      const errors = (await Promise.all(outputs)).filter((output) => /or none were not executed/.test(output))
       const expected = waitMs < HALF_CLOSE_MS ? [0, 0, 6] : [3, 3, 0]
       assert.equal([errors.length, work.abandonedTotal, executed() - before], expected)
     } finally {
@@ -302,7 +302,7 @@ test('an abandoned search, flush or import gets try_again, and the member is not
     await servers.ask(['http', 'GET /live'], 'app')
     stepped.advance(HALF_CLOSE_MS)
     release()
-    for (const output of await Promise.all(outputs)) assert.match(output, /remaining ones were not executed/)
+    for (const output of await Promise.all(outputs)) assert.match(output, /or none were not executed/)
     assert.equal([work.abandonedTotal, work.isOverloaded, executed()], [inputs.length, false, 0])
   } finally {
     await servers.close()
