@@ -47,6 +47,7 @@ export const ALSO_QUICK = [
 export const NOT_QUICK = [
   'test/cache/execute/large-collections.test.ts',
   'test/cache/execute/large-writes.test.ts',
+  'test/cache/locks/cross-slot.test.ts',
   'test/cache/scan/cursor-scan.test.ts',
   'test/cache/scan/export.test.ts',
   'test/cache/scan/image-export.test.ts',
@@ -55,6 +56,7 @@ export const NOT_QUICK = [
   'test/collections/sizes.test.ts',
   'test/commands/execute/long-command.test.ts',
   'test/commands/command-budget.test.ts',
+  'test/commands/scripts/sliced-calls.test.ts',
   'test/discovery/dns-node.test.ts',
   'test/formats/backups.test.ts',
   'test/formats/directories.test.ts',
@@ -65,6 +67,7 @@ export const NOT_QUICK = [
   'test/persistence/recovery.test.ts',
   'test/placement/ring.test.ts',
   'test/protocols/backpressure.test.ts',
+  'test/protocols/stalled-member.test.ts',
   'test/connections/client-memory.test.ts',
   'test/protocols/grpc/grpc-server.test.ts',
   'test/protocols/grpc/limits.test.ts',
