@@ -176,11 +176,11 @@ export class TextSession implements FlowConnection, Requester {
     this.destroy()
   }
 
-  /** Size of the responses that the client has not read. */
   get inputBytes(): number {
     return this.#reader.unreadBytes + this.#flow.waiting.bytes
   }
 
+  /** Size of the responses that the client has not read. */
   get outputBytes(): number {
     return this.#out.length + this.#socket.writableLength
   }
